@@ -274,8 +274,8 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 		}
 		slices.SortFunc(c.Status, func(a, b rota.StatusRange) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
 		c.Status = slices.Compact(c.Status)
-	case c.Kind == rota.KindExec && first(from, "on_error") == nil:
-		c.OnError = rota.Down
+	case c.Kind == rota.KindExec:
+		markPluginCodes(&c, from)
 	case c.Kind == rota.KindNodeExporter:
 		if len(c.Rules) == 0 && !anyBad(from, "rules") {
 			c.Rules = machineRules()
@@ -301,6 +301,13 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 	u.Check = s.b.shared.Share(c)
 	s.read(useKeys, from, &u)
 	return u, !portless
+}
+
+// markPluginCodes records that an exec check says `on_error: unknown`, which is not its default.
+func markPluginCodes(c *rota.Check, from []*syntax.Node) {
+	if first(from, "on_error") != nil && c.OnError == rota.Unknown {
+		c.Expect = rota.ExpectPluginCodes
+	}
 }
 
 // mayLeaveOutRules reports whether a check can be up although one of its rules has no number.
@@ -421,8 +428,8 @@ func (b *checkBuilder) idle() (checks []rota.Use) {
 		}
 		idle := &scope{input: b.input, b: b, what: fmt.Sprintf("check %q", name)}
 		c := idle.fill(rota.Check{Name: name, Kind: rota.Kind(textOr(def.Get("type"), ""))}, []*syntax.Node{def})
-		if c.Kind == rota.KindExec && !def.Has("on_error") {
-			c.OnError = rota.Down
+		if c.Kind == rota.KindExec {
+			markPluginCodes(&c, []*syntax.Node{def})
 		}
 		idle.judge(def, c, []*syntax.Node{def})
 		u := rota.Use{Check: &c}

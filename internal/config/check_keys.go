@@ -357,6 +357,9 @@ var checkKeys = slices.Concat([]field{
 			if mayLeaveOutRules(c) {
 				return unwritten("unknown, but a rule without a number is left out")
 			}
+			if c.FailsOnError() && c.OnError != rota.Down { // A written key would give the targets other ids.
+				return unwritten(rota.Down.String())
+			}
 			return c.OnError.String()
 		}),
 	},

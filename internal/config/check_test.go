@@ -119,7 +119,7 @@ func TestKindsOfChecks(t *testing.T) {
 			Kind: rota.KindGRPC, Port: 1, TLS: true, ServerName: "a.b", Verify: rota.VerifyStrict, CertDays: 3, Auth: rota.Auth{Secret: "credential:pw"},
 		},
 
-		"{type: exec, command: [/usr/bin/check, -H, '{}', 'a b$c']}": {Kind: rota.KindExec, Command: []string{"/usr/bin/check", "-H", "{}", "a b$c"}, OnError: rota.Down},
+		"{type: exec, command: [/usr/bin/check, -H, '{}', 'a b$c']}": {Kind: rota.KindExec, Command: []string{"/usr/bin/check", "-H", "{}", "a b$c"}},
 		"agent-check://{}:8404":                         {Kind: rota.KindAgentCheck, Port: 8404, OnError: rota.Down},
 		`{type: agent-check, port: 8404, send: "hi\n"}`: {Kind: rota.KindAgentCheck, Port: 8404, Send: "hi\n", OnError: rota.Down},
 		"{type: agent-check, port: 1, on_error: down}":  {Kind: rota.KindAgentCheck, Port: 1, OnError: rota.Down},
@@ -482,8 +482,8 @@ func TestDefaultOfOnError(t *testing.T) {
 		one + "check: {use: agent, on_error: unknown}":       rota.Unknown,
 	} {
 		c := parse(t, defined+with(keys))
-		if got := only(c).OnError; got != want {
-			t.Errorf("%q: on_error is %v, want %v", keys, got, want)
+		if check := only(c); check.FailsOnError() != (want == rota.Down) {
+			t.Errorf("%q: on_error is not %v", keys, want)
 		}
 	}
 }

@@ -26,6 +26,7 @@ func TestExec(t *testing.T) {
 		return func(context.Context, []string, process.Command) (process.Output, error) { return r, err }
 	}
 	timing := rota.Timing{Timeout: 3 * time.Second}
+	lenient := rota.Check{Expect: rota.ExpectPluginCodes}
 	late := fmt.Errorf("/bin/x was ended: %w", context.DeadlineExceeded)
 	for _, c := range []struct {
 		name  string
@@ -35,16 +36,16 @@ func TestExec(t *testing.T) {
 	}{
 		{"ok", ended(0, "LOAD OK - 0.1 | load1=0.1;5;10\nmore\n"), rota.Check{}, "up ok: exit 0: LOAD OK - 0.1"},
 		{"ok and silent", ended(0, ""), rota.Check{}, "up ok: exit 0"},
-		{"warning", ended(1, "\n\nLOAD WARNING\r\n"), rota.Check{OnError: rota.Down}, "down exit: exit 1: LOAD WARNING"},
-		{"a warning that changes nothing", ended(1, "LOAD WARNING"), rota.Check{}, "unknown exporter: exit 1: LOAD WARNING"},
+		{"warning", ended(1, "\n\nLOAD WARNING\r\n"), rota.Check{}, "down exit: exit 1: LOAD WARNING"},
+		{"a warning that changes nothing", ended(1, "LOAD WARNING"), lenient, "unknown exporter: exit 1: LOAD WARNING"},
 		{"critical", ended(2, "DISK \x1b[31mCRITICAL\xff | /=3%"), rota.Check{}, "down exit: exit 2: DISK ?[31mCRITICAL\ufffd"},
-		{"unknown", ended(3, "no such host"), rota.Check{}, "unknown exporter: exit 3: no such host"},
+		{"unknown", ended(3, "no such host"), lenient, "unknown exporter: exit 3: no such host"},
 		{"unknown is down", ended(3, ""), rota.Check{OnError: rota.Down}, "down exit: exit 3"},
 		{"only numbers", ended(0, "| a=1"), rota.Check{}, "up ok: exit 0"},
-		{"not found by env", ended(127, ""), rota.Check{}, "unknown exporter: exit 127"},
-		{"not executable", ended(126, "x: not found"), rota.Check{}, "unknown exporter: exit 126: x: not found"},
+		{"not found by env", ended(127, ""), lenient, "unknown exporter: exit 127"},
+		{"not executable", ended(126, "x: not found"), lenient, "unknown exporter: exit 126: x: not found"},
 		{"stderr", failed(process.Output{Started: true, Code: 2, Stderr: []byte("Traceback\nline 2\n")}, nil), rota.Check{}, "down exit: exit 2: Traceback"},
-		{"killed", failed(process.Output{Started: true, Code: -1}, errors.New("/bin/x: signal: segmentation fault")), rota.Check{}, "unknown exporter: command: /bin/x: signal: segmentation fault"},
+		{"killed", failed(process.Output{Started: true, Code: -1}, errors.New("/bin/x: signal: segmentation fault")), lenient, "unknown exporter: command: /bin/x: signal: segmentation fault"},
 		{"late", failed(process.Output{Started: true, Code: -1, Stdout: []byte("waiting\n"), Took: 3 * time.Second}, late), rota.Check{Timing: timing}, "down timeout: command: not done within 3s: waiting"},
 		{"late because it began late", failed(process.Output{Started: true, Code: -1, Took: 1_234_567_890}, late), rota.Check{Timing: timing}, "unknown resource: command: it had to wait for other commands, and ran for 1.235s of its 3s"},
 		{"never began", failed(process.Output{Code: -1}, late), rota.Check{Timing: timing}, "unknown resource: command: not started within 3s: too many others are running"},

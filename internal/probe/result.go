@@ -85,8 +85,8 @@ func missingLocally(format string, args ...any) finding {
 // applyOnError is for checks that ask an agent or a command about the target. f is a failure of the agent or the
 // command itself. The result is then unknown, unless on_error of the check is down.
 func (p *compiledCheck) applyOnError(f finding) finding {
-	f.noRoute = f.noRoute && p.check.OnError == rota.Down
-	if f.status == rota.Down && p.check.OnError != rota.Down {
+	f.noRoute = f.noRoute && p.check.FailsOnError()
+	if f.status == rota.Down && !p.check.FailsOnError() {
 		return unknown(rota.ClassExporter, "%s", f.reason)
 	}
 	return f

@@ -103,6 +103,15 @@ type Check struct {
 // could not run such a check. They keep Expect, and always act like this.
 const ExpectAllRules = "all rules"
 
+// ExpectPluginCodes, as Expect of an exec check, stands for `on_error: unknown`. OnError cannot say that, because its
+// zero value is Unknown and stored checks have it for the default, which is down. So their targets keep their ids.
+const ExpectPluginCodes = "plugin codes"
+
+// FailsOnError reports whether a failure of the check's exporter, command or agent means that the endpoint is down.
+func (c *Check) FailsOnError() bool {
+	return c.OnError == Down || c.Kind == KindExec && c.Expect != ExpectPluginCodes
+}
+
 // Bounds of a check.
 const (
 	DefaultMaxBody = 64 << 10 // bytes read of an answer by default

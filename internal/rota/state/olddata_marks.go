@@ -173,7 +173,9 @@ func hasNewOnError(u rota.Use) bool {
 	switch u.Check.Kind {
 	case rota.KindNodeExporter:
 		return u.Check.Expect == rota.ExpectAllRules
-	case rota.KindExec, rota.KindAgentCheck:
+	case rota.KindExec:
+		return u.Check.Expect == rota.ExpectPluginCodes
+	case rota.KindAgentCheck:
 		return u.Check.OnError == rota.Down
 	}
 	return false
