@@ -95,7 +95,7 @@ func TestFailedTargetIsShownByItsName(t *testing.T) {
 	if list := x.List(); !strings.Contains(list, "proxy.example.org in 2 services") || strings.Contains(list, rota.Placeholder(target).String()) {
 		t.Errorf("the problems do not name the target:\n%s", list)
 	}
-	if v := viewOfAPI(x); len(v.Unsaid) > 0 {
-		t.Errorf("false notes: %q", v.Unsaid)
+	if v := viewOfAPI(x); len(v.Trials)+len(v.Unsaid) > 0 {
+		t.Errorf("false notes: %q, %q", v.Trials, v.Unsaid)
 	}
 }

@@ -262,6 +262,9 @@ func checksOnTrial(st *state.State, svc *rota.Service) []string {
 	}
 	var out []string
 	for _, e := range svc.Endpoints {
+		if e.FollowsTarget() { // Its check only carries conditions, which count at once.
+			continue
+		}
 		for _, u := range e.Checks {
 			if !u.Observe && !slices.Contains(out, u.Check.Name) && st.Health().OnTrial(svc.Name, u.Check) {
 				out = append(out, u.Check.Name)
