@@ -352,10 +352,10 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 	if svc.Policy.ExpectUp > 0 {
 		replicas := max(missing-expectation.Missing(), 0)
 		expected, missing = expected-replicas, missing-replicas
-		w.Gauge("rota_service_unexpected_endpoints", "Endpoints that are up beyond expect_up; only with that key.", float64(len(sel.Unexpected())), "service", name)
+		w.Gauge("rota_service_unexpected_endpoints", "Endpoints that are up beyond expect_up; only with that key.", float64(len(status.Surplus(svc, sel))), "service", name)
 	}
 	if svc.Policy.Failback.TakesPerson() {
-		w.Bool("rota_service_awaits_failback", "1 while a better priority is up again and waits for a person; only with manual failback.", sel.AwaitsFailback(), "service", name)
+		w.Bool("rota_service_awaits_failback", "1 while a better priority is up again and waits for a person; only with manual failback.", status.IsFailbackDue(svc, sel), "service", name)
 	}
 	if unreachable, judged := v.UnreachableFromRegion(svc); judged {
 		w.Bool("rota_service_unreachable_from_region", "1 while the vantages of a site cannot reach an endpoint that is up; only with place and such vantages.", unreachable, "service", name)

@@ -22,7 +22,7 @@ type failover struct {
 	Since   time.Time       // when the main servers recovered; may be zero
 	Targets []failoverTarget
 
-	Premature bool // the main servers are still down, so their failure matters more than the failback
+	Premature bool // the main servers are still down, or too many are up, which matters more than the failback
 }
 
 // failoverTarget is what a failover can drain.
@@ -65,6 +65,8 @@ func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
 func heldText(x *status.ServiceView) string {
 	const caution = " Fail back " + status.FailbackCondition + "."
 	switch better, standby := x.Failover().Words(); {
+	case x.FailedOverTo != 0 && len(x.Unexpected) > 0:
+		return fmt.Sprintf("rota has failed over to %s automatically. Do not fail back while too many endpoints are up.", standby)
 	case x.AwaitsFailback:
 		return fmt.Sprintf("rota has failed over to %s automatically. Now %s is up again. The clients will return when you fail back.", standby, better) + caution
 	case x.FailedOverTo != 0:

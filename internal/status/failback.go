@@ -106,8 +106,11 @@ func failbackNote(s *ServiceView, strict bool) string {
 	if !s.AwaitsFailback && s.FailedOverTo == 0 {
 		return ""
 	}
-	command := "`rota failback " + text.ShellWord(s.Service) + "`" + explain.FailbackRisk(strict)
 	_, standby := s.Failover().Words()
+	if len(s.Unexpected) > 0 {
+		return fmt.Sprintf("clients stay at %s; do not fail back while too many endpoints are up", standby)
+	}
+	command := "`rota failback " + text.ShellWord(s.Service) + "`" + explain.FailbackRisk(strict)
 	if s.AwaitsFailback {
 		return fmt.Sprintf("%s, but %s serves until you run %s", s.Failover().upAgainText(), standby, command)
 	}

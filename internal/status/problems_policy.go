@@ -3,9 +3,11 @@ package status
 import (
 	"fmt"
 	"iter"
+	"net/netip"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -25,7 +27,7 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 		if sel == nil || !sel.DisabledSince.IsZero() {
 			continue
 		}
-		if sel.AwaitsFailback() {
+		if IsFailbackDue(svc, sel) {
 			waiting, since = append(waiting, svc.Name), rota.Later(waitsSince(in.state, svc), since)
 		}
 		if at := in.state.YieldedAt(svc.Name); !at.IsZero() && in.now.Sub(at) < PastShownFor {
@@ -34,6 +36,12 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 		name := svc.Name.Short()
 		p := Problem{Subject: name, Service: name, Next: "rota explain " + text.ShellWord(name)}
 		switch health, _ := in.state.CountEndpoints(svc, in.now); {
+		case len(explain.HeldSurplus(svc, sel)) > 0:
+			p.Kind, p.Since = problemUnexpected, waitsSince(in.state, svc)
+			p.addCause("Both the former main server and the standby pass the checks as the primary.")
+			p.addCause(sentence(unexpectedNote(svc, sel)))
+			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
+			p.addAdvice(heldSurplusAdvice)
 		case len(sel.Unexpected()) > 0:
 			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, selection.CauseUnexpected)
 			p.addCause(sentence(unexpectedNote(svc, sel)))
@@ -52,6 +60,21 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 		out = append(out, failbackProblem(in.view, waiting, since))
 	}
 	return out
+}
+
+// heldSurplusAdvice says what to do if an old primary has returned. It leaves the choice of the server to the reader,
+// because the former main server may also have been promoted on purpose.
+const heldSurplusAdvice = "Do not fail back now, because the former main server may lack what clients have written to " +
+	"the standby. First stop the server that has the old data, or make it a replica."
+
+// Surplus returns the endpoints that are up beyond expect_up, including those that a strict failback holds.
+func Surplus(svc *rota.Service, sel *selection.Selection) []netip.Addr {
+	return append(sel.Unexpected(), explain.HeldSurplus(svc, sel)...)
+}
+
+// IsFailbackDue reports whether a service waits for a failback that rota may advise.
+func IsFailbackDue(svc *rota.Service, sel *selection.Selection) bool {
+	return sel.AwaitsFailback() && len(explain.HeldSurplus(svc, sel)) == 0
 }
 
 // upSince returns when the last of the endpoints with this cause came up.
@@ -78,7 +101,7 @@ func clientsGetText(v *View, n rota.Name) string {
 
 // unexpectedNote says which endpoints are up beyond expect_up, or is empty.
 func unexpectedNote(svc *rota.Service, sel *selection.Selection) string {
-	extra := stringsOf(sel.Unexpected())
+	extra := stringsOf(Surplus(svc, sel))
 	if len(extra) == 0 {
 		return ""
 	}

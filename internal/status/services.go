@@ -277,9 +277,9 @@ func checksOnTrial(st *state.State, svc *rota.Service) []string {
 // setPolicy sets what manual failback and expect_up mean for a service now.
 func (v *View) setPolicy(svc *rota.Service, sel *selection.Selection, health rota.StatusCounts, out *ServiceView) {
 	if f := failoverOf(v.State, svc, sel); f.Priority != 0 {
-		out.FailedOverTo, out.FailedOverSites, out.AwaitsFailback = f.Priority, f.Sites, sel.AwaitsFailback()
+		out.FailedOverTo, out.FailedOverSites, out.AwaitsFailback = f.Priority, f.Sites, IsFailbackDue(svc, sel)
 	}
-	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, stringsOf(sel.Unexpected())
+	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, stringsOf(Surplus(svc, sel))
 	for _, note := range []string{failbackNote(out, svc.Policy.Failback.IsStrict()), unexpectedNote(svc, sel)} {
 		if note != "" {
 			out.Notes = append(out.Notes, note)

@@ -102,12 +102,13 @@ var sentences = [...]sentence{
 		return v.groupOf(m) + " keeps some clients during the slow start of the main servers"
 	},
 	selection.CauseAwaitsFailback: func(v *explainedService, m selection.Candidate) string {
+		if slices.Contains(HeldSurplus(v.Service, v.selection), m.Address) {
+			return v.surplusText(m) + "; do not fail back while too many endpoints are up"
+		}
 		return v.groupOf(m) + " can serve again, and waits for " + v.failbackCommand()
 	},
-	selection.CauseUnexpected: func(v *explainedService, m selection.Candidate) string {
-		return v.evidence(m, "up") + fmt.Sprintf(", but expect_up is %d, and that many endpoints already serve", v.Policy.ExpectUp)
-	},
-	selection.CausePending: says("not in the status of its Service yet, so kube-proxy would refuse clients"),
+	selection.CauseUnexpected: (*explainedService).surplusText,
+	selection.CausePending:    says("not in the status of its Service yet, so kube-proxy would refuse clients"),
 	selection.CauseFartherSite: func(v *explainedService, m selection.Candidate) string {
 		return v.groupOf(m) + " is not used while a nearer site serves"
 	},
@@ -154,4 +155,9 @@ var stepNotes = map[selection.Step]func(*explainedService, *selection.FamilyPick
 func (v *explainedService) isUnready(m selection.Candidate) bool {
 	e := v.ByAddress.Find(m.Address)
 	return e != nil && e.Conditions.Unready
+}
+
+// surplusText says why an endpoint that is up beyond expect_up does not serve.
+func (v *explainedService) surplusText(m selection.Candidate) string {
+	return v.evidence(m, "up") + fmt.Sprintf(", but expect_up is %d, and that many endpoints already serve", v.Policy.ExpectUp)
 }
