@@ -283,6 +283,23 @@ func TestWithdrawnCheckStops(t *testing.T) {
 	r.has("new", "192.0.2.3")
 }
 
+// An earlier release has stored an explicit `on_all_down: keep` like the default. The stored request tells them apart.
+func TestUpgradeRestoresAnExplicitKeep(t *testing.T) {
+	for keys, want := range map[string]rota.OnAllDown{
+		"safety: {on_all_down: keep}": rota.OnAllDownWrittenKeep,
+		"safety: {min_published: 1}":  rota.OnAllDownKeep,
+	} {
+		r := newRequester(t)
+		r.do(newWith(keys))
+		stored := *r.added("new")
+		stored.Service.Safety.OnAllDown = rota.OnAllDownKeep
+		rebuilt, err := r.c.Rebuild(&stored, nil)
+		if got := rebuilt.Service.Safety.OnAllDown; err != nil || got != want {
+			t.Errorf("%s: on_all_down is %q, want %q; error: %v", keys, got, want, err)
+		}
+	}
+}
+
 func TestDeletedServiceLeavesNoRecord(t *testing.T) {
 	r := newRequester(t, "defaults:", "safety: {max_change: {records: 5%}}\ndefaults:")
 	r.do("a.example.com {endpoints: [192.0.2.2, 192.0.2.3], publish: bind}", "a.example.com/192.0.2.2 -", "a.example.com -")
