@@ -142,7 +142,7 @@ func (r *rrdnsdFile) convert() error {
 			return r.errorf(t.line, "enable_fail_open is %s; want true or false", t)
 		}
 	} else {
-		d.differ("If fewer than half of the addresses of a name are up, rota keeps the last good answer. rrdnsd removed them: for the same, add `fail_open_below: 0%%` to `safety`.")
+		d.differ("If fewer than half of the addresses of a name are up, rota keeps addresses that respond with errors or too late. rrdnsd removed them: for the same, add `fail_open_below: 0%%` to `safety`.")
 	}
 	d.fields.add("safety", safety, "")
 	if err := r.services(publisher); err != nil {

@@ -126,7 +126,7 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 		if len(c.YieldsTo) > 0 {
 			fmt.Fprintf(b, "publishers: this cluster does not update the DNS, because another cluster does\n")
 		} else if slices.ContainsFunc(o.Publishers.Items, func(p status.PublisherStatus) bool { return p.Alone }) {
-			fmt.Fprintf(b, "publishers: there is no leader, so this node writes to the publishers that have `without_leader: failover`\n")
+			fmt.Fprintf(b, "publishers: there is no leader, so this node writes to the publishers that allow it to write alone\n")
 		} else if c.Leader == "" {
 			fmt.Fprintf(b, "publishers: NO LEADER, so no node updates the DNS, and the records do not change\n")
 		} else {

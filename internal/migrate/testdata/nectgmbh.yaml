@@ -30,8 +30,9 @@ services:  # -lb
 # - -dump-http has no equivalent. `rota check SERVICE` shows each step of a check.
 # - A silent agent counted as down. In rota it does not vote, so the last verdict stays until a majority agrees on
 #   another one.
-# - rota removes at most 30 % of its records in a zone within ten minutes, if there are ten or more. dnslb had no limit:
-#   for the same, add `max_change: {records: 100%}` to `safety`.
+# - rota removes at most 30 % of its records in a zone within ten minutes, if there are ten or more. Failed addresses of
+#   a name with a working address do not count. dnslb had no limit: for the same, add `max_change: {records: 100%}` to
+#   `safety`.
 # - rota changes single records. dnslb wrote the whole zone, and could undo changes by others.
 # - The metrics at /metrics have other names, and need a token, unless you add `dashboard: {anonymous: read}` to `api`:
 #   see docs/reference/metrics.md. /healthz says only that the process answers, and /readyz whether it has a state.

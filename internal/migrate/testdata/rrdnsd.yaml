@@ -33,8 +33,8 @@ services:
 #   For the systemd unit, docs/guides/cluster.md has the drop-ins.
 # - The nodes always use TLS with certificates of their own, so nodes_protocol has no equivalent, and no reverse proxy
 #   may be between them. One of them leads, and only it updates the DNS.
-# - If fewer than half of the addresses of a name are up, rota keeps the last good answer. rrdnsd removed them: for the
-#   same, add `fail_open_below: 0%` to `safety`.
+# - If fewer than half of the addresses of a name are up, rota keeps addresses that respond with errors or too late.
+#   rrdnsd removed them: for the same, add `fail_open_below: 0%` to `safety`.
 # - An answer with a status from 200 to 399 is up. The check sends the service's name as Host.
 # - rota also writes the record _rota.ZONE TXT, with which it owns the zone.
 # - /dash and /health are on 127.0.0.1:8080, not at local_node, unless you set `api: {listen: …}`.

@@ -4,4 +4,4 @@ services:
     endpoints: [192.0.2.10]
     accept_risks: [standby] # the application has only this address
     check: {type: https, path: /health}
-    safety: {on_all_down: keep} # the default
+    # By default, rota keeps the last good answer if all endpoints are down.

@@ -7,4 +7,4 @@ services:
       - {address: 192.0.2.10, site: east}
       - {address: 198.51.100.10, site: west}
     check: {type: https, path: /health}
-    safety: {on_all_down: keep} # the default
+    # By default, rota keeps the last good answer if all endpoints are down.
