@@ -214,6 +214,8 @@ func (m *aloneMemory) waitEnds() (first time.Time) {
 type aloneDesire struct {
 	wants []selection.Want     // of the services to change
 	waits map[rota.Name]string // why names keep records that this node alone would change
+
+	committed *desire // the desire before this node selected again; nil: it has not
 }
 
 // aloneService is a service with its records in the DNS, as one node sees it.
@@ -264,7 +266,8 @@ func (m *aloneMemory) desire(d desire, f Findings, have index, now time.Time) de
 	}
 	m.noteSigns(services, f.LongApart, now)
 	m.endWaits(services, now)
-	d.alone, d.unconfirmed = &aloneDesire{waits: map[rota.Name]string{}}, map[rota.Name][]netip.Addr{}
+	alone := &aloneDesire{waits: map[rota.Name]string{}, committed: new(d)}
+	d.alone, d.unconfirmed = alone, map[rota.Name][]netip.Addr{}
 	working, ends := map[rota.Name][]netip.Addr{}, m.waitEnds().UTC().Format(time.TimeOnly)
 	for _, s := range services {
 		working[s.Name], d.unconfirmed[s.Name] = nil, s.unconfirmed

@@ -19,6 +19,8 @@ type twoNodes struct {
 	dns   Planner
 	nodes [2]AlonePlanner
 	now   time.Time
+
+	alsoDown []string // what the node of runPair finds down, beside the first server
 }
 
 func newTwoNodes(t *testing.T, change func(*rota.Service), addresses ...string) *twoNodes {

@@ -22,7 +22,7 @@ func runPair(x *twoNodes, dns *fake, permit provider.Permit, alone bool, recordE
 		Record: func(context.Context, state.Published) error { return recordErr },
 		Pair: &Pair{
 			Node: "b", Permit: func() provider.Permit { return permit }, Unsettled: func() bool { return false },
-			Findings:   func() (Findings, bool) { return x.finds(serverA), alone },
+			Findings:   func() (Findings, bool) { return x.finds(append(x.alsoDown, serverA)...), alone },
 			FailedOver: func(failovers []state.Failover) { reported = append(reported, failovers...) },
 		},
 	})
@@ -57,6 +57,25 @@ func TestFencePermitsWritesAlone(t *testing.T) {
 			has("a leader", 2)
 		})
 	}
+}
+
+// The removal of AAAA records is a write of its own, before which the round looks for a newer desire.
+func TestDeadIPv6LeavesWithoutALeader(t *testing.T) {
+	const mainIPv6 = "2001:db8::1"
+	synctest.Test(t, func(t *testing.T) {
+		x, dns := newTwoNodes(t, secondStandsBy, serverA, serverB, mainIPv6), newFake(t)
+		x.alsoDown = []string{mainIPv6}
+		permit := provider.Permit{Voters: "ab", Config: 7}
+		runPair(x, dns, permit, false, nil)
+		if got := dns.data("www.example.test.", rota.TypeAAAA); len(got) != 1 {
+			t.Fatalf("the leader has written the AAAA records %v", got)
+		}
+		runPair(x, dns, permit, true, nil)
+		got := slices.Concat(dns.data("www.example.test.", rota.TypeA), dns.data("www.example.test.", rota.TypeAAAA))
+		if !slices.Equal(got, []string{serverB}) {
+			t.Errorf("the name has %v", got)
+		}
+	})
 }
 
 func TestRemovalOfAHeldAddressIsAFailover(t *testing.T) {

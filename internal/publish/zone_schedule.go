@@ -376,6 +376,9 @@ const freshEvery = 30 * time.Second
 
 // hasNewerDesire reports whether the wanted records or the instructions have changed since d.
 func (z *zone) hasNewerDesire(d desire) bool {
+	if d.alone != nil && d.alone.committed != nil {
+		d = *d.alone.committed // What this node has selected alone always differs from the newest desire.
+	}
 	newest := z.newestDesire()
 	if newest.state == d.state {
 		return false
