@@ -51,6 +51,9 @@ func (r *run) httpsPath(from httpRequest, location string) string {
 
 // judgeHTTPSPage requests the page to which the request from was redirected. passed is the finding of that redirect.
 func (r *run) judgeHTTPSPage(ctx context.Context, from httpRequest, passed finding) finding {
+	if !r.hasBadStatus && r.p.limited.has(r.addr, r.now()) { // A target that has got a 502 must not pass for this reason.
+		return passed
+	}
 	if r.answered.IsZero() {
 		r.answered = r.now() // the response time of a target stays that of the configured request
 	}

@@ -108,6 +108,41 @@ func TestRedirectToHTTPS(t *testing.T) {
 	}
 }
 
+// The further requests must not use up a rate limit that a configured check needs.
+func TestRateLimitPausesTheHTTPSPage(t *testing.T) {
+	var status atomic.Int32
+	proxy := newRedirectingProxy(t, "https://www.example.org/", func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(int(status.Load()))
+	})
+	p, addr := New(Options{Network: proxy}), netip.MustParseAddr("192.0.2.1")
+	plain := rota.Check{Kind: rota.KindHTTP, Port: 80}
+	secure := rota.Check{Kind: rota.KindHTTPS, Port: 443, Verify: rota.VerifyNone}
+	for _, step := range []struct {
+		what         string
+		check        rota.Check
+		status       int32
+		hasBadStatus bool
+		want         rota.Status
+	}{
+		{"only the further request gets 503", plain, 503, false, rota.Up},
+		{"a configured check gets another error", secure, 500, false, rota.Down},
+		{"both are no reason to pause", plain, 502, false, rota.Down},
+		{"a configured check is limited", secure, 503, false, rota.Down},
+		{"the request pauses", plain, 502, false, rota.Up},
+		{"a failing target keeps asking", plain, 502, true, rota.Down},
+	} {
+		status.Store(step.status)
+		step.check.Host, step.check.Timeout = "www.example.org", patient
+		j := job{addr: addr, plan: newCheckPlan(step.check), hasBadStatus: step.hasBadStatus}
+		if trace := p.runJob(t.Context(), j, nil, nil, new(run)); trace.Observation.Status != step.want {
+			t.Errorf("%s: got %s, want %v", step.what, verdict(*trace), step.want)
+		}
+	}
+	if p.limited.has(addr, time.Now().Add(limitedFor+time.Second)) || p.limited.has(addr.Next(), time.Now()) {
+		t.Error("the pause does not end, or covers another address")
+	}
+}
+
 func TestSilentHTTPSDelaysNoVote(t *testing.T) {
 	began := time.Now()
 	trace := newRedirectingProxy(t, "https://www.example.org/", nil).probe(t, rota.Check{}, true)

@@ -89,6 +89,8 @@ type job struct {
 
 	measures rota.RuleSet
 	hurried  bool // see entry.isHurried
+
+	hasBadStatus bool // the target is failing because of an HTTP status
 }
 
 // canRunInLoop reports whether the probe can run in the event loop. Looking up an interface or reading a file would

@@ -76,6 +76,7 @@ type Prober struct {
 	running    atomic.Bool
 	chains     chainCache
 	interfaces interfaceCache
+	limited    limitedAddresses
 
 	evidenceChanges atomic.Uint64
 

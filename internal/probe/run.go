@@ -23,6 +23,7 @@ type run struct {
 	loop            loopIO // nil: the probe runs on a goroutine
 	afterDisconnect bool   // the target has closed the watched connection; if this probe fails, the target is down at once
 	hurried         bool   // see entry.isHurried
+	hasBadStatus    bool   // as in job
 	trace           *Trace
 	measures        rota.RuleSet
 	state           *probeState   // nil: nothing is kept for the next probe
@@ -76,7 +77,7 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 	plan := j.plan
 	t := traces.Get().(*Trace)
 	*r = run{p: p, plan: plan, addr: dialable(j.addr), parent: parent, ping: ping, loop: loop, trace: t, state: j.state, measures: j.measures, secrets: plan.secrets}
-	r.hurried = j.hurried
+	r.hurried, r.hasBadStatus = j.hurried, j.hasBadStatus
 	*t = Trace{Target: j.id, Kind: plan.check.Kind, Address: j.addr, Port: plan.check.Port, Started: r.now(), Steps: t.Steps[:0]}
 	var f finding
 	switch err := neverProbed(r.addr); {
@@ -92,6 +93,9 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 		ctx, cancel := context.WithTimeout(parent, plan.check.Timeout)
 		f = r.runCheck(ctx)
 		cancel()
+	}
+	if f.limitStatus != 0 && plan.check.Port == defaultPort(true) {
+		p.limited.add(r.addr, r.now())
 	}
 	f = plan.excuseSilence(f)
 	f.sure = f.sure || f.status == rota.Down && r.afterDisconnect

@@ -219,7 +219,10 @@ func (s *scheduler) start(ctx context.Context, e *entry) {
 			state.onDisconnect = func() { s.engine.post(func() { s.confirmDisconnect(e) }) }
 		}
 	}
-	s.launch(ctx, e, job{e.id(), s.list.addresses.at(int(e.place)), e.plan, e.state, s.measured[e.id()].rules, e.isHurried()})
+	s.launch(ctx, e, job{
+		id: e.id(), addr: s.list.addresses.at(int(e.place)), plan: e.plan, state: e.state,
+		measures: s.measured[e.id()].rules, hurried: e.isHurried(), hasBadStatus: e.opinion.Class == rota.ClassStatus,
+	})
 	if s.probesAtOnce(e) > 1 {
 		s.planOverlap(ctx, e)
 	}
