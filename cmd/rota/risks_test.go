@@ -143,7 +143,7 @@ func TestCommandsFollowTheTableOfRisks(t *testing.T) {
 		{web + "ttl: 301s, interval: 10m", riskWith(t, "", "slow_check"), "doctor"},
 		{web + "ttl: 169s", rota.Risk{Condition: rota.ConditionTTL}, ""},
 		{web + "ttl: 170s", rota.RiskOfTTL(170), ""},
-		{check + "endpoints: [192.0.2.1, 192.0.2.2, '2001:db8::1']", noSpareForIPv6, "doctor"},
+		{check + "endpoints: [192.0.2.1, 192.0.2.2, '2001:db8::1'], safety: {on_all_down: keep}", noSpareForIPv6, "doctor"},
 		{web + "disabled: true", riskWith(t, "disabled", "frozen"), "doctor"},
 		{two + "check: 'tcp://{}:443'", riskWith(t, "unnoticed", "not_tried"), "test"},
 		{two + "ttl: 30s", rota.RiskInValidate(rota.WarnNoCheck), "validate test doctor"},
