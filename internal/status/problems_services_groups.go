@@ -260,6 +260,12 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 // addServices names the first services in the text.
 func (p *Problem) addServices() { p.addText("Services: " + humanize.Names(p.Services, maxNamed) + ".") }
 
+// hasOnlySurvivors reports whether the service is in a panic that has kept no failed address.
+func (t *serviceTrouble) hasOnlySurvivors() bool {
+	p := t.panicked.sel.Panic()
+	return p != nil && p.OnlySurvivors
+}
+
 // groupOutcome says what follows for the answers of the services.
 func (in *situation) groupOutcome(g *troubleGroup) string {
 	they, theyAre, them := "It", "It is", "it"
@@ -279,7 +285,7 @@ func (in *situation) groupOutcome(g *troubleGroup) string {
 		return "No site is left" + first.panicked.forWhom() + ". Other clients " + getOrShouldGet(in.view.areWritten(g)) + " healthy endpoints."
 	case g.kind == problemDegraded && first.onlyPartsOfAliases():
 		return first.aliasStaysText()
-	case g.kind == problemPanic:
+	case g.kind == problemPanic && g.count((*serviceTrouble).hasOnlySurvivors) < g.size():
 		return "Too few of their endpoints are up, so rota ignores the checks. " + in.answers(g)
 	}
 	var old []string

@@ -70,6 +70,29 @@ func TestTitleGivesTheStateToServices(t *testing.T) {
 	statustest.Mentions(t, x.Sources.View().Findings()[0].Title(), "2 services are DOWN (192.0.2.20 and 192.0.2.21 fail)")
 }
 
+func TestPanicWithoutFailedAddressesIgnoresNoCheck(t *testing.T) {
+	for _, closed := range []bool{true, false} {
+		x := statustest.Newest(t)
+		x.Edit(0, func(_ *rota.Service, all *rota.Spec) {
+			all.Services = []rota.Service{
+				statustest.Service("api.example.org", "192.0.2.20", "192.0.2.21", "192.0.2.22"),
+				statustest.Service("www.example.org", "192.0.2.20", "192.0.2.21", "192.0.2.22"),
+			}
+		})
+		e := state.Event{At: ago(time.Minute), Kind: state.EventVerdicts}
+		for _, address := range []string{"192.0.2.21", "192.0.2.22"} {
+			v := statustest.Verdict(address, rota.Down, statustest.Refused)
+			v.Unreachable, v.Closed = closed, closed
+			e.Verdicts = append(e.Verdicts, v)
+		}
+		x.Sources.Reports = nil
+		x.Must(t, e)
+		if list := x.List(); strings.Contains(list, "ignores the checks") == closed {
+			t.Errorf("closed %v:\n%s", closed, list)
+		}
+	}
+}
+
 // An alias to a name of rota has a placeholder for an address, and a check that only carries the health of that name.
 func TestFailedTargetIsShownByItsName(t *testing.T) {
 	const target rota.Name = "proxy.example.org."
