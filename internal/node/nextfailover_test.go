@@ -165,7 +165,7 @@ func TestNodesTellEachOtherTheirAddresses(t *testing.T) {
 				return mock.New(mock.Options{Zones: zones})
 			}
 		}
-		c.Begin(2, func(int) string { return hostedConfig("hosted", "token", "") })
+		c.Begin(2, func(int) string { return hostedConfig("hosted", "token", ", without_leader: keep") })
 		time.Sleep(20 * time.Second)
 		for _, m := range c.Nodes {
 			isOnEndpoint := func(e readiness.Finding) bool { return e.Cause == readiness.NodeOnEndpoint && e.Subject == "192.0.2.1" }
