@@ -42,9 +42,6 @@ func (t *transaction) applyLead(next *Lead) error {
 	was := s.Format()
 	s.lead, s.hosts.leasesSince = *next, t.now
 	s.noteMissingMarks(was)
-	if feature.DeadIPv6Leaves.In(s.Format()) && !feature.DeadIPv6Leaves.In(was) {
-		t.decideAll() // An IPv6 address that is already dead gets no further verdict.
-	}
 	s.followSpecIndex()
 	t.skipLostSerials()
 	t.advanceUnreplicated()

@@ -338,10 +338,11 @@ func checkAnswer(t *rapid.T, s *state.State, v *rota.Service, answered map[rota.
 
 // checkNeverEmpty checks that a name with an endpoint has records, unless on_all_down is none. An address family may lack them only for the
 // fallback, or if the service has a fallback, no endpoint of the family is up, and the name has one of the other family that is.
+// By default, IPv6 may lack them in that case too.
 func checkNeverEmpty(t *rapid.T, s *state.State, v *rota.Service) {
 	records, sel := s.Records(v.Name), s.Selection(v.Name)
 	isUp := func(m selection.Candidate) bool { return m.EffectiveHealth() == rota.Up }
-	endpoints := false
+	endpoints, lostIPv6 := false, false
 	for i, typ := range rota.AddressTypes {
 		if !slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Address.Zone() == "" && rota.AddressType(e.Address) == typ }) {
 			continue
@@ -358,12 +359,18 @@ func checkNeverEmpty(t *rapid.T, s *state.State, v *rota.Service) {
 		dead := !slices.ContainsFunc(sel.Family(typ).Candidates, func(m selection.Candidate) bool {
 			return isUp(m) && s.Override(rota.EndpointID{Service: v.Name, Address: m.Address}) == nil
 		})
-		if v.Safety.OnAllDown != rota.OnAllDownFallback || records.Alias() == "" && !(dead && slices.ContainsFunc(records.Of(rota.AddressTypes[1-i]).RRs, serves)) {
+		onlyOtherWorks := dead && slices.ContainsFunc(records.Of(rota.AddressTypes[1-i]).RRs, serves)
+		if onlyOtherWorks && typ == rota.TypeAAAA && v.Safety.OnAllDown == rota.OnAllDownKeep {
+			lostIPv6 = true
+			continue
+		}
+		if v.Safety.OnAllDown != rota.OnAllDownFallback || records.Alias() == "" && !onlyOtherWorks {
 			t.Fatalf("%v is empty: %+v", set.Key, sel)
 		}
 	}
 	for _, set := range records {
-		if set.Empty == selection.EmptyConfigured && endpoints && v.Safety.OnAllDown != rota.OnAllDownNone {
+		mayBeEmpty := v.Safety.OnAllDown == rota.OnAllDownNone || lostIPv6 && set.Type == rota.TypeAAAA
+		if set.Empty == selection.EmptyConfigured && endpoints && !mayBeEmpty {
 			t.Fatalf("%v may be emptied, and nobody has configured that", set.Key)
 		}
 	}
