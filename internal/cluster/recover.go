@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
-
 )
 
 // Recover makes the node of a data directory the only member of its cluster, with all its events, when a majority of

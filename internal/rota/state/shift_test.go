@@ -101,7 +101,6 @@ func TestShiftInBackup(t *testing.T) {
 	wantSides(t, "on an empty machine", withBackup(t, empty, running).Records(www), "192.0.2.1 192.0.2.2=30")
 	wantSides(t, "after its failure", withBackup(t, failed, running).Records(www), "192.0.2.1")
 	wantSides(t, "with an older backup", withBackup(t, w.play("shift 192.0.2.2 100%"), failed).Records(www), "192.0.2.2")
-
 }
 
 func TestRemovedServiceRemembersTheTargetOfItsShift(t *testing.T) {
