@@ -236,11 +236,11 @@ var outages = []outage{
 			}
 		}
 	}},
-	{"a broken check fails one host of each of 40 pools", true, func(w *world) {
+	{"a broken check fails one host of each of 40 pools, with a written max_change", true, func(w *world) {
 		var hit []*host
 		for range 40 {
 			pool := w.hosts(2, "ams", 1)
-			w.names(1, pool)
+			w.names(1, pool).Safety.MaxChangeSet = true // The default limit does not count removals by health checks.
 			hit = append(hit, pool[0])
 		}
 		w.start()

@@ -116,14 +116,14 @@ func TestExecChecks(t *testing.T) {
 		want         string
 	}{
 		{"ok", `echo "PING OK - $2 is alive|rta=0.1ms"`, []string{"-H", "{}"}, patient, "up ok: exit 0: PING OK - 192.0.2.7 is alive"},
-		{"warning", "echo slow; exit 1", nil, patient, "unknown exporter: exit 1: slow"},
+		{"warning", "echo slow; exit 1", nil, patient, "down exit: exit 1: slow"},
 		{"critical", "echo gone; exit 2", nil, patient, "down exit: exit 2: gone"},
-		{"unknown", "echo what; exit 3", nil, patient, "unknown exporter: exit 3: what"},
-		{"no such command", "exec /no/such/thing", nil, patient, "unknown exporter: exit 127: "},
+		{"unknown", "echo what; exit 3", nil, patient, "down exit: exit 3: what"},
+		{"no such command", "exec /no/such/thing", nil, patient, "down exit: exit 127: "},
 		{"environment", `echo "$(env | sort | tr '\n' ' ')"`, nil, patient, "up ok: exit 0: LANG=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin PWD=/ ROTA_ADDRESS=192.0.2.7 ROTA_FAMILY=4 ROTA_TIMEOUT=30"},
 		{"no shell", `echo "$#: $1"`, []string{"$(id); {} *"}, patient, "up ok: exit 0: 1: $(id); 192.0.2.7 *"},
 		{"no input", `read x; echo "[$x]"; exit 2`, nil, patient, "down exit: exit 2: []"},
-		{"a signal", "kill -9 $$", nil, patient, "unknown exporter: command: "},
+		{"a signal", "kill -9 $$", nil, patient, "down exit: command: "},
 		{"late", "echo waiting; sleep 1000", nil, hasty, "down timeout: command: not done within 100ms: waiting"},
 		{"late and deaf", "trap '' TERM; echo deaf; while :; do sleep 0.05; done", nil, hasty, "down timeout: command: not done within 100ms: deaf"},
 		{"late in another group", "echo waiting; timeout 3 sleep 3; sleep 1000", nil, hasty, "down timeout: command: not done within 100ms: waiting"},

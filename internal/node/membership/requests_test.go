@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -65,7 +66,9 @@ func TestNodesReportOnlyThemselves(t *testing.T) {
 		{outside, state.Node{ID: "third", Name: "c"}, true},
 	} {
 		_, err := a.serveAppend(t.Context(), c.from, state.Event{Kind: state.EventNodes, Nodes: []state.Node{c.n}})
-		if (err == nil) != c.ok {
+		// These callers announce no format, so even their own entries are refused, but by the later check of the version.
+		isForeign := err != nil && strings.Contains(err.Error(), "may not change the entries of other nodes")
+		if isForeign == c.ok {
 			t.Errorf("%v of %+v: %v", c.from, c.n, err)
 		}
 	}
