@@ -81,6 +81,7 @@ func TestOracle(t *testing.T) {
 			}
 			f.set(func() { f.dark, f.faults = false, nil })
 			time.Sleep(3 * time.Minute)
+			w.Apply(state.Event{Kind: state.EventTick}) // as a leader does, so that a panic can end
 			f.release()
 			time.Sleep(2 * time.Minute)
 			synctest.Wait()

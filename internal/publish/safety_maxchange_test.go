@@ -126,6 +126,7 @@ func TestBudgetOracle(t *testing.T) {
 				pool = append(pool, addrs...)
 				v := publishtest.Service(fmt.Sprintf("s%d.example.test", i), addrs...)
 				v.Safety.MaxChange = rota.MaxChange{Share: share, Per: 10 * time.Minute, MinRecords: 10}
+				v.Safety.MaxChangeSet = true // The default limit does not count removals by health checks.
 				all = append(all, v)
 			}
 			f := newFake(t)
