@@ -19,6 +19,11 @@ func formatIn(serverName string) (format int) {
 
 type formatKey struct{}
 
+// WithCallerFormat returns the context of a request whose caller has announced a format.
+func WithCallerFormat(ctx context.Context, format int) context.Context {
+	return context.WithValue(ctx, formatKey{}, format)
+}
+
 // CallerFormat returns Conn.CallerFormat for a request to PortOptions.Peer.
 func CallerFormat(ctx context.Context) int {
 	format, _ := ctx.Value(formatKey{}).(int)

@@ -174,7 +174,7 @@ func (p *Port) Run(ctx context.Context) error {
 		{
 			Handler: http.MaxBytesHandler(orNotFound(p.o.Peer), p.o.MaxBody),
 			ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-				return context.WithValue(WithPeer(ctx, c.(*Conn).Peer), formatKey{}, c.(*Conn).CallerFormat)
+				return WithCallerFormat(WithPeer(ctx, c.(*Conn).Peer), c.(*Conn).CallerFormat)
 			},
 			ReadHeaderTimeout: peerHeader, ReadTimeout: peerRead, WriteTimeout: peerWrite, IdleTimeout: peerIdle,
 			MaxHeaderBytes: 32 << 10,

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -65,10 +65,9 @@ func TestNodesReportOnlyThemselves(t *testing.T) {
 		{other, state.Node{ID: "other", Name: "b"}, true},
 		{outside, state.Node{ID: "third", Name: "c"}, true},
 	} {
-		_, err := a.serveAppend(t.Context(), c.from, state.Event{Kind: state.EventNodes, Nodes: []state.Node{c.n}})
-		// These callers announce no format, so even their own entries are refused, but by the later check of the version.
-		isForeign := err != nil && strings.Contains(err.Error(), "may not change the entries of other nodes")
-		if isForeign == c.ok {
+		ctx := link.WithCallerFormat(t.Context(), rota.NewestFormat)
+		_, err := a.serveAppend(ctx, c.from, state.Event{Kind: state.EventNodes, Nodes: []state.Node{c.n}})
+		if (err == nil) != c.ok {
 			t.Errorf("%v of %+v: %v", c.from, c.n, err)
 		}
 	}
