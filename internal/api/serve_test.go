@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -210,6 +211,10 @@ func TestReach(t *testing.T) {
 		o.Tokens, o.LocalRole, o.AnonymousRead = tokens(t), a.LocalRole, a.AnonymousRead
 		servers[i] = server(t, o)
 	}
+	machine, err := os.Hostname()
+	if err != nil {
+		t.Fatal(err)
+	}
 	local, remote, rebound := [3]int{401, 200, 200}, [3]int{401, 401, 200}, [3]int{401, 421, 421}
 	for _, c := range []struct {
 		own, host, proto string
@@ -217,11 +222,16 @@ func TestReach(t *testing.T) {
 		want             [3]int
 	}{
 		{"127.0.0.1", "127.0.0.1:8080", "HTTP/1.1", nil, local},
-		{"127.0.0.1", "LOCALHOST.", "HTTP/1.0", nil, local},
+		{"127.0.0.1", "LOCALHOST.", "HTTP/1.1", nil, local},
+		{"127.0.0.1", "localhost:9000", "HTTP/2.0", nil, local}, // ssh -L
+		{"127.0.0.1", "127.0.0.1:9000", "HTTP/1.1", nil, local},
+		{"127.0.0.1", "0.0.0.0:8080", "HTTP/1.1", nil, local},
+		{"127.0.0.1", machine + ":8080", "HTTP/1.1", nil, local},
 		{"::1", "[::1]:9000", "HTTP/1.1", []string{"Connection", "close"}, local},
 		{"192.0.2.1", "localhost:8080", "HTTP/1.1", nil, remote},
-		// nginx with only proxy_pass cannot be told from a program on this machine.
-		{"127.0.0.1", "127.0.0.1:8080", "HTTP/1.0", []string{"Connection", "close"}, local},
+		{"127.0.0.1", "127.0.0.1:8080", "HTTP/1.0", []string{"Connection", "close"}, remote}, // nginx with only proxy_pass
+		{"127.0.0.1", "192.0.2.80", "HTTP/1.1", nil, remote},                                 // HAProxy with its defaults
+		{"127.0.0.1", "[2001:db8::80]:8443", "HTTP/1.1", nil, remote},
 		{"127.0.0.1", "192.0.2.80", "HTTP/1.0", []string{"X-Forwarded-For", "192.0.2.1"}, remote},
 		{"127.0.0.1", "127.0.0.1:8080", "HTTP/1.1", []string{"X-Forwarded-For", "127.0.0.1"}, remote},
 		{"127.0.0.1", "127.0.0.1:8080", "HTTP/1.1", []string{"X-Forwarded-For", ""}, remote},
@@ -236,6 +246,7 @@ func TestReach(t *testing.T) {
 			r := from("192.0.2.9", browser("GET", "/api/v1/services", "", c.headers...))
 			r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(c.own), Port: 8080}))
 			r.Host, r.Proto = c.host, c.proto
+			r.ProtoMajor, r.ProtoMinor, _ = http.ParseHTTPVersion(c.proto)
 			if got := call(s, r).Code; got != c.want[i] {
 				t.Errorf("%+v: server %d answers %d", c, i, got)
 			}

@@ -83,7 +83,7 @@ var apiTLSOrACMEKeys = append(slices.Clip(apiTLSKeys), field{
 
 var dashboardKeys = []field{
 	{
-		key: "anonymous", doc: "Who may read without a token. read: whoever connects; local: requests on loopback whose Host is an address, localhost or the machine's name, and that have no Forwarded, X-Forwarded-For or Via header; none. Default: local on a loopback address, none elsewhere.",
+		key: "anonymous", doc: "Who may read without a token. read: whoever connects; local: requests on loopback that show no sign of a proxy in their headers or their version of HTTP; none. Default: local on a loopback address, none elsewhere.",
 		shape: word("none", "local", "read"),
 		bind: by(func(_ *scope, n *syntax.Node, a *API) {
 			a.AnonymousRead, a.AnonymousLocal = n.Text == "read", n.Text == "local"

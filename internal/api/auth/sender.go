@@ -1,9 +1,11 @@
 package auth
 
 import (
+	"cmp"
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"os"
 	"slices"
 	"strconv"
@@ -76,25 +78,41 @@ func (g guard) reachOf(r *http.Request) reach {
 	if !ok || !own.IP.IsLoopback() {
 		return reachRemote
 	}
-	name, port, err := net.SplitHostPort(r.Host)
-	if err != nil {
-		name = r.Host
-	}
-	if _, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil || slices.Contains(g.hosts, strings.ToLower(strings.TrimSuffix(name, "."))) {
-		// The client of a proxy chooses the Host header, for example by typing the machine's address.
-		_, hasProxyPassword := r.Header["Authorization"] // Basic, because a request with a token does not get here
-		if isForwarded(r) || hasProxyPassword {
-			return reachRemote
+	name, port := hostOf(r)
+	address, _ := netip.ParseAddr(name)
+	hasOwnPort := port == strconv.Itoa(own.Port)
+	if !address.IsValid() && !slices.Contains(g.hosts, name) {
+		if hasOwnPort {
+			return reachRebound
 		}
-		return reachLocal
+		return reachRemote
 	}
-	if port == "" {
-		port = map[bool]string{true: "80", false: "443"}[r.TLS == nil]
+	// A proxy such as HAProxy passes on the address and the port that its visitor has typed. The port alone proves
+	// nothing, because a tunnel such as `ssh -L 9000:127.0.0.1:8080` has another port too.
+	namesLoopback := address.IsLoopback() || name == "localhost"
+	namesAnotherServer := !namesLoopback && !hasOwnPort
+	if namesAnotherServer || hasSignOfProxy(r) {
+		return reachRemote
 	}
-	if strconv.Itoa(own.Port) == port {
-		return reachRebound
+	return reachLocal
+}
+
+// hasSignOfProxy reports whether the headers or the protocol of a request show that a proxy has sent it.
+func hasSignOfProxy(r *http.Request) bool {
+	_, hasProxyPassword := r.Header["Authorization"] // Basic, because a request with a token does not get here
+	// By default, nginx speaks HTTP/1.0 and sends rota's own address as the Host. Browsers, curl and Prometheus use 1.1 or 2.
+	hasOldProtocol := !r.ProtoAtLeast(1, 1)
+	return isForwarded(r) || hasProxyPassword || hasOldProtocol
+}
+
+// hostOf returns the name or address in the Host header, in lower case, and the port, which may be that of the scheme.
+func hostOf(r *http.Request) (name, port string) {
+	host := url.URL{Host: r.Host}
+	name = strings.ToLower(strings.TrimSuffix(host.Hostname(), "."))
+	if r.TLS != nil {
+		return name, cmp.Or(host.Port(), "443")
 	}
-	return reachRemote
+	return name, cmp.Or(host.Port(), "80")
 }
 
 // hostNames returns the names that a Host header may have for this machine, besides its addresses.
