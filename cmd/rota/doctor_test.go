@@ -61,16 +61,16 @@ discover: [{type: register, host_name: "{id}-{service}", service_name: "{service
 `, key, b.Addr())
 	own := "api: {listen: \"\"}\ndns: {listen: \"127.0.0.1:0\", zones: {%s: {ns: [ns.example.net]}}}\nservices: {%[1]s: {endpoints: [192.0.2.1, 192.0.2.2], check: 'http://{}/'}}\n"
 	zoneFile := filepath.Join(t.TempDir(), "zone")
-	if err := os.WriteFile(zoneFile, []byte("ftp A 192.0.2.21\nmail. A 192.0.2.25\n"), 0o600); err != nil {
+	if err := os.WriteFile(zoneFile, []byte("ftp A 192.0.2.21\nns.example.net. A 192.0.2.53\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	withTypo := strings.Replace(fmt.Sprintf(own, "lb.example.org"), "{ns:", "{delegated: false, records: {file: "+zoneFile+"}, ns:", 1)
+	withGlue := strings.Replace(fmt.Sprintf(own, "lb.example.org"), "{ns:", "{delegated: false, records: {file: "+zoneFile+"}, ns:", 1)
 	for _, c := range []struct {
 		config, flags string
 		code          int
 		want          string
 	}{
-		{withTypo, "", 0, "mail is outside the zone; rota skips 1 such record"},
+		{withGlue, "", 0, "ns.example.net is outside the zone; rota skips 1 such record"},
 		{published("www.example.org", "example.org", key), "", 0, "a real change was not tried"},
 		{published("www.example.org", "example.org", key), "--write", 0, "no problems found"},
 		{published("www.only.test", "only.test", key), "--write", 0, "no problems found"},

@@ -39,12 +39,18 @@ services: {www.example.org: {endpoints: [192.0.2.1]}}
 	testhelp.Until(t, "the node answers", func() bool { code, _, _ := h.rota("reload"); return code == exitcode.OK })
 
 	// The second reload finds no edit, as when rota has noticed the edit before the command.
-	for _, name := range []string{"mail.", "mail.", "mail"} {
+	for _, name := range []string{"ns.example.net.", "ns.example.net.", "mail"} {
 		writeZone(name)
 		code, _, errs := h.rota("reload")
-		warns := strings.Contains(errs, "zone:2:1: zone example.org: mail is outside the zone") && strings.Contains(errs, "final dot")
-		if code != exitcode.OK || warns != (name == "mail.") {
+		warns := strings.Contains(errs, "zone:2:1: zone example.org: ns.example.net is outside the zone")
+		if code != exitcode.OK || warns != (name != "mail") {
 			t.Errorf("%s: exit code %d with\n%s", name, code, errs)
 		}
+	}
+
+	writeZone("mail.")
+	code, _, errs := h.rota("reload")
+	if code == exitcode.OK || !strings.Contains(errs, "mail is outside the zone") || !strings.Contains(errs, "final dot") {
+		t.Errorf("a typo: exit code %d with\n%s", code, errs)
 	}
 }

@@ -64,8 +64,8 @@ type Config struct {
 	Notes    []syntax.Problem // what is probably meant, but easy to misread; only complete after a first reading
 	Sources  source.Files     // what was read, for Watch
 
-	// Skipped repeats the warnings about records that rota does not serve, one for each zone. A typo in a name makes that
-	// name vanish, so a reload and `rota doctor` show these warnings too.
+	// Skipped repeats the warnings about records that rota does not serve, one for each zone. A reload and
+	// `rota doctor` show these warnings too.
 	Skipped []syntax.Problem
 
 	TextDigest string // of the text of the first file and the included files, wherever they lie

@@ -140,26 +140,51 @@ func (b *zoneBuilder) readZone(z *zone, text *zoneText, at syntax.Place) {
 	}
 }
 
-// reportForeign warns of the records outside the zone, which BIND and Knot skip too. The file of another zone is an
-// error, because rota would otherwise deny the names of this zone.
+// reportForeign judges the records outside the zone. Old zone files often have the addresses of their name servers and
+// mail servers in other zones, so rota skips those records. Any other record is an error, although BIND would skip it:
+// after a typo such as `mail.` for `mail`, the name would otherwise vanish from the DNS.
 func (r *zoneReader) reportForeign() {
 	if len(r.foreign) == 0 {
 		return
 	}
-	isSOA := func(x record) bool { return x.rr.Header().Rrtype == dns.TypeSOA }
-	hasOnlyForeignSOA := slices.ContainsFunc(r.foreign, isSOA) && !slices.ContainsFunc(r.z.records, isSOA)
-	first := r.foreign[0]
-	name := rota.Name(first.rr.Header().Name).Short()
-	if hasOnlyForeignSOA || len(r.z.records) == 0 {
-		r.fail(first.at, "check that this is the file of this zone, and its $ORIGIN", "%s is outside the zone", name)
+	const hint = "check the name, its final dot and $ORIGIN, or remove the record if it belongs to another zone"
+	servers := r.z.serverNames()
+	var skipped []record
+	for _, x := range r.foreign {
+		if servers[x.owner()] {
+			skipped = append(skipped, x)
+			continue
+		}
+		r.fail(x.at, hint, "%s is outside the zone", x.owner().Short())
+	}
+	if len(skipped) == 0 {
 		return
 	}
-	const hint = "check the name, its final dot and $ORIGIN, or remove the record if it belongs to another zone"
+	first := skipped[0]
 	message := fmt.Sprintf("zone %s: %s is outside the zone; rota skips %s",
-		r.z.Name.Short(), name, humanize.Count(len(r.foreign), "such record"))
+		r.z.Name.Short(), first.owner().Short(), humanize.Count(len(skipped), "such record"))
 	r.b.Warn(first.at, hint, "%s", message)
 	r.b.skipped = append(r.b.skipped, first.at.ProblemWithoutLines(message, hint))
 }
+
+// serverNames returns the targets of the zone's NS and MX records, including the names in its key `ns`.
+func (z *zone) serverNames() map[rota.Name]bool {
+	names := map[rota.Name]bool{}
+	for _, name := range z.NS {
+		names[name] = true
+	}
+	for _, x := range z.records {
+		switch rr := x.rr.(type) {
+		case *dns.NS:
+			names[rota.Name(dns.CanonicalName(rr.Ns))] = true
+		case *dns.MX:
+			names[rota.Name(dns.CanonicalName(rr.Mx))] = true
+		}
+	}
+	return names
+}
+
+func (x record) owner() rota.Name { return rota.Name(dns.CanonicalName(x.rr.Header().Name)) }
 
 func (r *zoneReader) fail(at syntax.Place, hint, format string, args ...any) {
 	if r.wrong++; r.wrong <= maxZoneProblems && !r.counting {

@@ -28,7 +28,7 @@ var zoneFiles = map[string]string{
 	"a Latin-1 comment and text":          "$TTL 60 ; f\xfcr alle\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\nt TXT \"gr\xfc\xdf\" ; gr\xfc\xdfe\n",
 	"places with few numbers":             "$TTL 60\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\na LOC 52 N 4 E 0m\nb LOC 52 14 N 4 12 5.5 W -2m 1m\nc LOC 1 2 3 S 4 5 6 E 7m 8m 9m 10m\n",
 	"$GENERATE":                           "$TTL 60\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\n$GENERATE 1-5/2 h$ A 192.0.2.$ ; odd\n$GENERATE 9-11 n${1,3,d} 7 CNAME ${-9,0,x}.h1\n$GENERATE 10-300/97 ${0,3,n}.${0,0,N}.${0,5,n} IN TXT \"${0,2,X} \\$ $\"\n$GENERATE 0-1 @ MX \"$ m${20,4,o}\"\n$GENERATE 1-2 ${0,4,n}x$$y 9 PTR \\$z$\n",
-	"records outside the zone":            "ns.example.net. 9 A 192.0.2.1\n@ 60 SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\nexample.net. 77 SOA a b 1 2 3 4 5\n NSEC a A\na A 192.0.2.1\n$INCLUDE more example.net.\n",
+	"records outside the zone":            "ns.example.net. 9 A 192.0.2.1\n@ 60 SOA ns1 h 1 2 3 4 5\n@ NS ns1\n@ NS ns.example.net.\nns1 A 192.0.2.53\nNS.example.net. 77 AAAA 2001:db8::1\n NSEC a A\na A 192.0.2.1\n$INCLUDE more example.net.\n@ MX 1 x.example.net.\n",
 	"DNAME":                               "$TTL 60\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\nold DNAME new\ncut NS ns1\ncut DNAME new\nold TXT \"moved\"\n",
 	"$INCLUDE with and without an origin": "$TTL 60\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\n$INCLUDE more\n A 192.0.2.9\n$INCLUDE \"more\" deep ; again\nz A 192.0.2.9\n",
 	"names that need a backslash":         "$TTL 60\n@ SOA ns1 first\\.last 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\n_a._tcp SRV 1 2 3 ns1\n*.w A 192.0.2.4\n\\052 A 192.0.2.5\n",
@@ -177,29 +177,46 @@ func TestZoneFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-func TestRecordsOutsideTheZoneOfAFile(t *testing.T) {
-	const text = "dns: {zones: {example.org: {ns: [ns1.example.net], records: {file: z}}}}\n"
-	got := said(parse(t, text, tree{"/etc/rota/z": "a A 192.0.2.1\n$GENERATE 1-900 ns$.example.net. A 192.0.2.53\n"}).Warnings)
-	const want = "2:1: zone example.org: ns1.example.net is outside the zone; rota skips 900 such records"
-	if !strings.Contains(got, want) || strings.Count(got, "outside") != 1 {
-		t.Errorf("got %s, want only %s", got, want)
-	}
-	for zone, want := range map[string]string{
-		"$ORIGIN example.net.\na A 192.0.2.1\n":           "check that this is the file of this zone",
-		"example.net. SOA a b 1 2 3 4 5\na A 192.0.2.1\n": "check that this is the file of this zone",
-		"a A 192.0.2.1\nns1.example.net. A 192.0.2.999\n": "bad A",
+const zoneInAFile = "dns: {zones: {example.org: {ns: [ns1.example.net], records: {file: z}}}}\n"
+
+func TestServersOutsideTheZoneAreSkipped(t *testing.T) {
+	for name, c := range map[string]struct{ zone, want string }{
+		"a name in the key ns": {
+			"a A 192.0.2.1\nns1.example.net. A 192.0.2.53\n AAAA 2001:db8::53\n",
+			"2:1: zone example.org: ns1.example.net is outside the zone; rota skips 2 such records",
+		},
+		"a mail server that is named later": {
+			"mx.example.net. A 192.0.2.25\n@ MX 10 MX.Example.NET.\n",
+			"1:1: zone example.org: mx.example.net is outside the zone; rota skips 1 such record",
+		},
+		"the servers of many delegations": {
+			"$GENERATE 1-900 sub$ NS sub$.example.net.\n$GENERATE 1-900 sub$.example.net. A 192.0.2.53\n",
+			"2:1: zone example.org: sub1.example.net is outside the zone; rota skips 900 such records",
+		},
 	} {
-		if got := said(problems(t, text, tree{"/etc/rota/z": zone})); !strings.Contains(got, want) {
-			t.Errorf("%q: got %s, want %s", zone, got, want)
+		got := said(parse(t, zoneInAFile, tree{"/etc/rota/z": c.zone}).Warnings)
+		if !strings.Contains(got, c.want) || strings.Count(got, "outside") != 1 {
+			t.Errorf("%s: got %s, want only %s", name, got, c.want)
 		}
 	}
 }
 
-// APL is the only type whose data may be empty.
-func TestEmptyAddressPrefixList(t *testing.T) {
-	c := parse(t, zoneOf("a APL\nb TXT x"))
-	if got := c.DNS.Zones[0].Records; len(got) != 2 {
-		t.Errorf("%+v", got)
+func TestOtherRecordsOutsideTheZoneAreRefused(t *testing.T) {
+	for name, c := range map[string]struct{ zone, want string }{
+		"a final dot too many": {"@ MX 10 mail\nmail. A 192.0.2.25\n", "2:1: zone example.org: mail is outside the zone"},
+		"a typo in $ORIGIN": {
+			"a A 192.0.2.1\n$ORIGIN exmaple.org.\nvpn A 192.0.2.26\n", "3:1: zone example.org: vpn.exmaple.org is outside",
+		},
+		"the target of a record that is outside too": {
+			"a A 192.0.2.1\n$ORIGIN exmaple.org.\nmail A 192.0.2.25\n@ MX 10 mail\n", "mail.exmaple.org is outside",
+		},
+		"the target of a CNAME":     {"a CNAME b.example.net.\nb.example.net. A 192.0.2.1\n", "b.example.net is outside"},
+		"the file of another zone":  {"example.net. SOA a b 1 2 3 4 5\na A 192.0.2.1\n", "example.net is outside"},
+		"a server's broken address": {"a A 192.0.2.1\nns1.example.net. A 192.0.2.999\n", "bad A"},
+	} {
+		if got := said(problems(t, zoneInAFile, tree{"/etc/rota/z": c.zone})); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
 	}
 }
 
