@@ -135,7 +135,9 @@ func (r *rrdnsdFile) convert() error {
 	safety := object{{"min_hold", scalar("0s"), "an address returns as soon as it is up, as in rrdnsd"}}
 	if t := r.root.get("enable_fail_open"); t != nil {
 		switch t.text {
-		case "true": // rota's default, which makes no exception for a lost site if it is written
+		case "true":
+			// Unless the key is written, rota removes closed endpoints and lost sites even in a panic.
+			safety.add("fail_open_below", scalar("50%"), "enable_fail_open: "+t.text)
 		case "false":
 			safety.add("fail_open_below", scalar("0%"), "enable_fail_open: "+t.text)
 		default:
