@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -156,8 +157,8 @@ func (o *registerOptions) throughCluster(ctx context.Context, f format, in bool)
 	if req.Addresses, req.Whole, err = o.OwnAddresses(ctx, cl.Servers()); err != nil {
 		return err
 	}
-	var reply api.RegisterReply
-	if err := cl.Call(ctx, http.MethodPost, "/api/v1/registrations", nil, req, &reply); err != nil {
+	reply, err := o.sendRegistration(ctx, cl, req)
+	if err != nil {
 		return err
 	}
 	return o.ui.show(f, reply, func(b *strings.Builder) {
@@ -177,6 +178,24 @@ func (o *registerOptions) throughCluster(ctx context.Context, f format, in bool)
 			fmt.Fprintln(b, "note: "+n)
 		}
 	})
+}
+
+// sendRegistration repeats the request while the node asks for that. A host often registers only once, at its boot, and
+// would otherwise stay out of its pool because a name server was restarting or the nodes were electing a leader.
+func (o *registerOptions) sendRegistration(
+	ctx context.Context, cl *client.Client, req api.RegisterRequest,
+) (api.RegisterReply, error) {
+	var reply api.RegisterReply
+	var refusal error
+	var sayOnce sync.Once
+	err := client.OrderThroughRestart(ctx, func() error {
+		if refusal != nil {
+			sayOnce.Do(func() { o.ui.say("repeating the request for up to a minute: %v", refusal) })
+		}
+		refusal = cl.Call(ctx, http.MethodPost, "/api/v1/registrations", nil, req, &reply)
+		return refusal
+	})
+	return reply, err
 }
 
 func (o *registerOptions) deregisterHost(ctx context.Context, cl *client.Client, f format, host string) error {

@@ -24,6 +24,9 @@ func TestRegistrationKeepsForeignRecords(t *testing.T) {
 		if code == exitcode.OK || !strings.Contains(errs, "is in use") || !strings.Contains(errs, foreign) {
 			t.Fatalf("%s: exit code %d: %s", host, code, errs)
 		}
+		if strings.Contains(errs, "repeating") {
+			t.Errorf("%s: a refusal that cannot change holds up the boot: %s", host, errs)
+		}
 	}
 	isRefused(cyberdyne, "13.37.0.1", "13.37.0.50")
 	isRefused("old-db-sfo-prod", "13.37.0.3", "13.37.0.60")
