@@ -90,6 +90,10 @@ type Capabilities struct {
 	// Unordered means that a write is one request to a program that may remove records before it adds others.
 	Unordered bool `json:"unordered,omitempty"`
 
+	// RefusesStarInLabel means that the DNS takes the name *.example.org, but refuses a-*.example.org. Setting it renames
+	// the ownership records of wildcards, so it must stay false for a DNS that may have accepted such a name.
+	RefusesStarInLabel bool `json:"-"`
+
 	// ReadsByScript means that a Read calls a script or webhook of the operator. rota does not know what that does or costs, so trials leave it out.
 	ReadsByScript bool `json:"-"`
 

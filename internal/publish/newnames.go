@@ -3,6 +3,7 @@ package publish
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -26,11 +27,14 @@ type NewName struct {
 	Data    []string    // the addresses and CNAME targets that belong to the name
 	Hosts   []rota.Name // the host names among its endpoints, whose addresses belong to it too
 	Proxied bool        // it asks for the proxy of its provider
+
+	IsOnOwnServer bool // rota's own name server publishes it too
 }
 
 // NewNameOf returns the NewName of a service that does not exist yet.
 func NewNameOf(v *rota.Service) NewName {
 	n := NewName{Name: v.Name, Zone: v.Zone, Data: CNAMETargets(v)}
+	n.IsOnOwnServer = slices.Contains(v.Publish, rota.Embedded)
 	for _, e := range v.Endpoints {
 		n.Data = append(n.Data, e.Address.String())
 	}
@@ -135,7 +139,7 @@ func (p *Publisher) JudgeNewNames(source string, names []NewName, changed func()
 			w = newWaitingName(n)
 			q.wakeLoop()
 		}
-		w.Proxied, w.Data = n.Proxied, n.Data
+		w.NewName = n
 		w.addOwn(n.Data)
 		now[n.Name] = w
 		if wait, isWaiting := j.judge(w, q.ofSources(n.Name)); isWaiting {
@@ -206,6 +210,33 @@ func (p *Publisher) WaitingNames() (ofSources, ofHosts []Wait) {
 	return sortedWaits(ofSources), sortedWaits(ofHosts)
 }
 
+// zonesOfNamesToImport returns the zones in which a name waits for an import, or has been imported and may be no service
+// yet. A zone may occur several times.
+func (p *Publisher) zonesOfNamesToImport(st *state.State) (zones []rota.Name) {
+	for _, wait := range slices.Concat(p.WaitingNames()) {
+		if wait.Cause == WaitForeign {
+			zones = append(zones, wait.Zone)
+		}
+	}
+	for _, x := range p.importsOfNames(st) {
+		zones = append(zones, x.Zone)
+	}
+	return zones
+}
+
+// importsOfNames returns the unexpired imports that list names. An import without names does not count, because its
+// author has not seen the records. Otherwise a zone that moves to another machine would be open to every Ingress for ten
+// minutes.
+func (p *Publisher) importsOfNames(st *state.State) (imports []state.Instructed) {
+	for _, x := range st.Publishing().Instructed() {
+		isOwnImport := x.Verb == state.VerbImport && x.Publisher == p.o.Name
+		if isOwnImport && len(x.Names) > 0 && p.o.Now().Before(x.Until) {
+			imports = append(imports, x)
+		}
+	}
+	return imports
+}
+
 func sortedWaits(all []Wait) []Wait {
 	all = slices.DeleteFunc(all, func(w Wait) bool { return w.Cause == WaitUnread })
 	slices.SortFunc(all, func(a, b Wait) int { return strings.Compare(string(a.Name)+a.Text, string(b.Name)+b.Text) })
@@ -238,13 +269,9 @@ type nameJudge struct {
 
 func (p *Publisher) newJudge() nameJudge {
 	j := nameJudge{o: &p.o, state: p.o.Source.State(), imported: map[rota.Name]bool{}}
-	// An import without names does not count, because its author has not seen the records. Otherwise a zone that moves
-	// to another machine would be open to every Ingress for ten minutes.
-	for _, x := range j.state.Publishing().Instructed() {
-		if x.Verb == state.VerbImport && x.Publisher == p.o.Name && p.o.Now().Before(x.Until) {
-			for _, n := range x.Names {
-				j.imported[n] = true
-			}
+	for _, x := range p.importsOfNames(j.state) {
+		for _, n := range x.Names {
+			j.imported[n] = true
 		}
 	}
 	return j
@@ -284,9 +311,21 @@ func (j nameJudge) judge(w *waitingName, parts []*waitingName) (_ Wait, isWaitin
 		why := fmt.Sprintf("%s waits until the publisher %s has read its records", w.Name.Short(), j.o.Name)
 		return Wait{Name: w.Name, Cause: WaitUnread, Text: why}, true
 	}
-	foreign := slices.DeleteFunc(slices.Clone(f.data), func(data string) bool {
-		return w.own[data] || slices.ContainsFunc(parts, func(part *waitingName) bool { return part.own[data] })
-	})
+	// A block may list a publisher only for its other names. Any other name waits for its zone, which may arrive with
+	// foreign records, and loses nothing by waiting.
+	if w.lacksZone() && w.IsOnOwnServer {
+		return Wait{}, false
+	}
+	own := maps.Clone(w.own)
+	for _, part := range parts {
+		maps.Copy(own, part.own)
+	}
+	foreign := slices.DeleteFunc(slices.Clone(f.data), func(data string) bool { return own[data] })
+	// Without a record of its own, the name may be that of an IPv6 server, whose clients a new A record would divert.
+	hasOwnRecord := f.hasLeftovers || len(foreign) < len(f.data)
+	if hasOwnRecord && !j.lacksProxy(w.NewName) {
+		foreign = replacedBy(own, foreign)
+	}
 	// A new record inherits the proxy only from a record that stays until rota writes. A person may delete a foreign
 	// record at any time, and has to delete a CNAME that rota would not write itself.
 	stays := func(data string) bool {
@@ -304,6 +343,33 @@ func (j nameJudge) judge(w *waitingName, parts []*waitingName) (_ Wait, isWaitin
 		return Wait{}, false
 	}
 	return wait, true
+}
+
+// replacedBy returns the foreign records that the own records of a name could replace. A publisher leaves an address
+// family without endpoints alone. However, a fallback or a host name may become a CNAME, which excludes all addresses.
+func replacedBy(own map[string]bool, foreign []string) (replaced []string) {
+	written := map[rota.Type]bool{}
+	for data := range own {
+		written[typeOfData(data)] = true
+	}
+	for _, data := range foreign {
+		t := typeOfData(data)
+		if written[t] || written[rota.TypeCNAME] || t == rota.TypeCNAME {
+			replaced = append(replaced, data)
+		}
+	}
+	return replaced
+}
+
+// typeOfData returns the type of the record that has an address or the target of a CNAME.
+func typeOfData(data string) rota.Type {
+	switch {
+	case isCNAMEData(data):
+		return rota.TypeCNAME
+	case strings.Contains(data, ":"):
+		return rota.TypeAAAA
+	}
+	return rota.TypeA
 }
 
 // isCNAMEData tells the target of a CNAME from an address.

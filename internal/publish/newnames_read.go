@@ -20,6 +20,8 @@ type finding struct {
 	fault *provider.Reason // not nil: the records are unknown
 	again time.Time        // when to read the name again
 	tries int              // how many consecutive reads have failed
+
+	hasLeftovers bool // the name also has records that rota has left there
 }
 
 // newNamesGap is the least time between two reads of new names. It is not MinGap, because a registration waits for it.
@@ -144,7 +146,11 @@ func (p *Publisher) readNamesOfZone(ctx context.Context, zone rota.Name, names [
 			f.fault = r
 		}
 		for _, r := range records.answerOf(n.Name) {
-			if f.fault == nil && !leftovers[r] {
+			switch {
+			case f.fault != nil:
+			case leftovers[r]:
+				f.hasLeftovers = true
+			default:
 				f.data = append(f.data, r.data)
 			}
 		}
@@ -233,7 +239,7 @@ func (p *Publisher) noteRead(r nameRead) {
 	}
 	f.again = p.nextReadOf(f)
 	if f.fault != nil && last != nil && len(last.data) > 0 { // A brief fault must not replace the advice about the records.
-		f.data, f.fault = last.data, nil
+		f.data, f.hasLeftovers, f.fault = last.data, last.hasLeftovers, nil
 	}
 	w.finding, w.isReading = &f, false
 	w.addOwn(r.hostAddresses)

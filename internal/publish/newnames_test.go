@@ -158,6 +158,140 @@ func TestNewNameDestroysNoRecord(t *testing.T) {
 	}
 }
 
+func TestRecordsOfAFamilyWithoutEndpoints(t *testing.T) {
+	const own4, own6, other4, other6 = "192.0.2.1", "2001:db8::1", "192.0.2.50", "2001:db8::50"
+	for name, c := range map[string]struct {
+		endpoints, records []string
+		change             func(*rota.Service)
+		ofOtherCluster     []string
+		former             string // the endpoint of a removed service with the name
+		lacksProxy         bool
+		inUse              string // the records that the advice lists; empty: the name does not wait
+	}{
+		"AAAA beside an endpoint":    {endpoints: []string{own4}, records: []string{own4, other6}},
+		"A beside an endpoint":       {endpoints: []string{own6}, records: []string{other4, own6}},
+		"AAAA beside a leftover":     {endpoints: []string{own4}, records: []string{other4, other6}, former: other4},
+		"only AAAA":                  {endpoints: []string{own4}, records: []string{other6}, inUse: other6},
+		"a pool":                     {endpoints: []string{own4}, records: []string{own4, other4, other6}, inUse: other4},
+		"endpoints of both families": {endpoints: []string{own4, own6}, records: []string{own4, other6}, inUse: other6},
+		"another cluster has IPv6":   {endpoints: []string{own4}, records: []string{own4, other6}, ofOtherCluster: []string{own6}, inUse: other6},
+		"the proxy would be missing": {endpoints: []string{own4}, records: []string{own4, other6}, lacksProxy: true, inUse: other6},
+		"a fallback": {
+			endpoints: []string{own4}, records: []string{own4, other6}, inUse: other6,
+			change: func(v *rota.Service) { *v = publishtest.WithFallback(*v) },
+		},
+		"a host name as target": {
+			endpoints: []string{own4}, records: []string{own4, other6}, inUse: other6,
+			change: func(v *rota.Service) { v.ByName = []rota.Endpoint{{Name: "lb.test."}} },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, w := newFake(t), publishtest.NewSource(t)
+				for _, data := range c.records {
+					typ := rota.AddressType(netip.MustParseAddr(data))
+					f.put(shop, typ, append(f.data(shop, typ), data)...)
+				}
+				if c.former != "" {
+					services := []rota.Service{publishtest.Service(shop, c.former)}
+					for _, d := range []rota.Discovered{{Source: "old", Services: services}, {Source: "old", Gone: []rota.Name{shop}}} {
+						w.Apply(state.Event{Kind: state.EventDiscover, Discovered: &d})
+					}
+				}
+				o := defaultOptions(w, f)
+				o.ProxiesNew = func(nameIsProxied bool) bool { return nameIsProxied }
+				p := readingNewNames(t, o)
+				causesAfter(p, time.Second, "other", NewName{Name: shop, Data: c.ofOtherCluster})
+
+				v := publishtest.Service(shop, c.endpoints...)
+				if c.change != nil {
+					c.change(&v)
+				}
+				n := NewNameOf(&v)
+				n.Proxied = c.lacksProxy
+				causesAfter(p, time.Second, "k8s", n)
+				waits := p.JudgeNewNames("k8s", []NewName{n}, func() {})
+				switch {
+				case c.inUse == "" && len(waits) > 0:
+					t.Errorf("the name waits: %v", waits)
+				case c.inUse != "" && (len(waits) != 1 || !strings.Contains(waits[0].Text, "("+c.inUse+")")):
+					t.Errorf("the waits are %v, want one for the record %s", waits, c.inUse)
+				}
+			})
+		})
+	}
+}
+
+func TestMissingZoneHoldsBackNoNameOfOwnServer(t *testing.T) {
+	const elsewhere = "www.nozone.test."
+	for name, c := range map[string]struct {
+		name          string
+		isOnOwnServer bool
+		isDown        bool
+		want          []WaitCause
+	}{
+		"no zone":                      {name: elsewhere, isOnOwnServer: true},
+		"no zone, and no other server": {name: elsewhere, want: []WaitCause{WaitUnreadable}},
+		"the DNS is down":              {name: shop, isOnOwnServer: true, isDown: true, want: []WaitCause{WaitUnreadable}},
+		"the zone has the name":        {name: shop, isOnOwnServer: true, want: []WaitCause{WaitForeign}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake(t)
+			f.put(shop, rota.TypeA, "192.0.2.50")
+			f.set(func() { f.dark = c.isDown })
+			p := readingNewNames(t, defaultOptions(publishtest.NewSource(t), f))
+			v := publishtest.Service(c.name, "192.0.2.1")
+			v.Zone = ""
+			if c.isOnOwnServer {
+				v.Publish = append(v.Publish, rota.Embedded)
+			}
+			wantCauses(t, name, causesAfter(p, time.Second, "k8s", NewNameOf(&v)), c.want...)
+		})
+	}
+}
+
+// After a loss of the state, the zone has the fence of the old installation, and no service.
+func TestPlanNamesTheOwnerOfAZoneWithoutServices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t)
+		old := defaultOptions(publishtest.NewSource(t, publishtest.Service(shop, "192.0.2.50")).Up("192.0.2.50"), f)
+		old.Owner = named("old")
+		running := run(t, old, 1)
+		time.Sleep(time.Minute)
+		running.stop()
+
+		w := publishtest.NewSource(t)
+		p := readingNewNames(t, defaultOptions(w, f))
+		wantPlan := func(when string, want ...string) {
+			t.Helper()
+			plan, err := p.Plan(t.Context())
+			var got []string
+			for _, z := range plan.Zones {
+				got = append(got, z.Owner)
+				for _, r := range z.Reasons {
+					got = append(got, string(r.Code))
+				}
+			}
+			if err != nil || !slices.Equal(got, want) {
+				t.Errorf("%s: the plan has the owners and reasons %q, want %q; error: %v", when, got, want, err)
+			}
+		}
+		causesAfter(p, time.Second, "k8s", NewName{Name: "free.example.test."}, NewName{Name: "www.nozone.test."})
+		wantPlan("no name is in use")
+		causesAfter(p, time.Second, "k8s", NewName{Name: shop, Data: []string{"192.0.2.1"}})
+		wantPlan("a name is in use", "old", "conflict")
+		w.Order(state.Instruction{Verb: state.VerbImport, Names: []rota.Name{shop}})
+		wantPlan("only the name is imported", "old", "conflict")
+		w.Order(state.Instruction{Verb: state.VerbImport, Names: []rota.Name{shop}, From: "old"})
+		wantPlan("the zone is imported too", "old")
+
+		causesAfter(p, state.DefaultInstruction+time.Minute, "k8s")
+		wantPlan("the imports have expired")
+		p.JudgeHost(t.Context(), "host", []NewName{{Name: shop}})
+		wantPlan("a host was refused", "old", "conflict")
+	})
+}
+
 func TestNewNameWaitsUntilItIsFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)

@@ -90,6 +90,14 @@ func (p *Publisher) Plan(ctx context.Context) (Plan, error) {
 	if len(lost) > len(homeless.Reasons) {
 		desires, _ = p.desires(st)
 	}
+	// `rota import` has to know the owner of a zone, even if the zone has no service yet, as after a loss of the state.
+	for _, zone := range p.zonesOfNamesToImport(st) {
+		if _, isPlanned := desires[zone]; !isPlanned {
+			onlyFence := p.desireFor(st)
+			onlyFence.instructions = instructionsOf(st.Publishing().Instructions(p.o.Name, zone), p.o.Now())
+			desires[zone] = onlyFence
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(desires)) {
 		out.Zones = append(out.Zones, p.planZone(ctx, name, desires[name]))
 	}

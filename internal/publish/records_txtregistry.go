@@ -47,27 +47,39 @@ type registry struct {
 	owner        string
 	formerOwners []string
 	ttl          uint32
+	replacesStar bool // the names of registry records have wildcardLabel instead of a star
 }
 
 // registry returns the registry for one zone.
 func (o *Options) registry(zone rota.Name) registry {
-	if o.Registry == nil || !o.Backend.Capabilities().Takes(rota.TypeTXT) {
+	if o.Registry == nil {
+		return registry{}
+	}
+	caps := o.Backend.Capabilities()
+	if !caps.Takes(rota.TypeTXT) {
 		return registry{}
 	}
 	return registry{
 		on: true, prefix: cmp.Or(o.Registry.Prefix, DefaultPrefix), zone: zone, owner: o.Owner(), formerOwners: o.formerOwners(),
-		ttl: max(provider.FenceTTL, o.Backend.Capabilities().MinTTL),
+		ttl: max(provider.FenceTTL, caps.MinTTL), replacesStar: caps.RefusesStarInLabel,
 	}
 }
 
 // apexLabel replaces the name of the zone itself in the names of registry records.
 const apexLabel = "_apex"
 
+// wildcardLabel replaces the star of a wildcard in the names of registry records, if the DNS would refuse the star there.
+// Any other DNS keeps the star, because its existing records and the grants of its keys have that name.
+const wildcardLabel = "_wildcard"
+
 // key returns the key of the registry record for an RRset. It returns an error if the name is too long.
 func (g registry) key(k rota.Key) (rota.Key, error) {
 	host := string(k.Name)
 	if k.Name == g.zone {
 		host = apexLabel + "." + strings.TrimPrefix(host, ".")
+	}
+	if parent, isWildcard := strings.CutPrefix(host, "*."); isWildcard && g.replacesStar {
+		host = wildcardLabel + "." + parent
 	}
 	n, err := rota.ParseName(g.prefix + strings.ToLower(k.Type.String()) + "-" + host)
 	return rota.Key{Name: n, Type: rota.TypeTXT}, err
@@ -79,6 +91,9 @@ func (g registry) subject(k rota.Key) rota.Name {
 		if _, host, ok := strings.Cut(rest, "-"); ok {
 			if apex, ok := strings.CutPrefix(host, apexLabel+"."); ok && rota.Name(cmp.Or(apex, ".")) == g.zone {
 				return g.zone
+			}
+			if parent, isWildcard := strings.CutPrefix(host, wildcardLabel+"."); isWildcard && g.replacesStar {
+				return rota.Name("*." + parent)
 			}
 			return rota.Name(host)
 		}

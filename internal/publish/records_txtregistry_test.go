@@ -43,6 +43,32 @@ func TestRegistryKey(t *testing.T) {
 	}
 }
 
+func TestOwnershipRecordOfAWildcard(t *testing.T) {
+	const wildcard = "*.apps.example.test."
+	for refusesStar, mark := range map[bool]string{
+		false: "_rota.a-*.apps.example.test.",
+		true:  "_rota.a-_wildcard.apps.example.test.",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake(t)
+			f.caps.RefusesStarInLabel = refusesStar
+			w := publishtest.NewSource(t, publishtest.Service(wildcard, "192.0.2.1", "192.0.2.2"))
+			w.Up("192.0.2.1", "192.0.2.2")
+			o := registered(w, f)
+			run(t, o, 1)
+			time.Sleep(time.Minute)
+			w.Down("192.0.2.1")
+			time.Sleep(time.Minute)
+			if len(f.data(mark, rota.TypeTXT)) != 1 || !slices.Equal(f.data(wildcard, rota.TypeA), []string{"192.0.2.2"}) {
+				t.Errorf("want the record %s and a failover, but the zone has\n%s", mark, f.dump())
+			}
+			if got := o.registry("example.test.").subject(rota.Key{Name: rota.Name(mark), Type: rota.TypeTXT}); got != wildcard {
+				t.Errorf("%s belongs to %s, want %s", mark, got, wildcard)
+			}
+		})
+	}
+}
+
 func TestLabels(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{`"heritage=external-dns,external-dns/owner=me,external-dns/resource=ingress/default/x"`, "me"},

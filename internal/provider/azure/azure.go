@@ -224,7 +224,7 @@ func (s *azureSet) add(t rota.Type, data string) (err error) {
 
 func (a *driver) Capabilities() provider.Capabilities {
 	return provider.Capabilities{
-		Fence: provider.FenceCompare, Batch: 25, MinTTL: 1,
+		Fence: provider.FenceCompare, Batch: 25, MinTTL: 1, RefusesStarInLabel: true,
 		Types: []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, rota.TypeTXT, rota.TypePTR, rota.TypeSRV},
 	}
 }

@@ -146,7 +146,9 @@ func deSECList[T any](ctx context.Context, r *rest.Client, path string) ([]T, er
 }
 
 func (d *driver) Capabilities() provider.Capabilities {
-	return provider.Capabilities{Fence: provider.FenceServer, Atomic: true, Batch: 500, MinTTL: d.minTTL}
+	return provider.Capabilities{
+		Fence: provider.FenceServer, Atomic: true, Batch: 500, MinTTL: d.minTTL, RefusesStarInLabel: true,
+	}
 }
 
 func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {

@@ -119,7 +119,7 @@ type powerDNSRecord struct {
 }
 
 func (*driver) Capabilities() provider.Capabilities {
-	return provider.Capabilities{Fence: provider.FenceServer, Atomic: true, Batch: 1000}
+	return provider.Capabilities{Fence: provider.FenceServer, Atomic: true, Batch: 1000, RefusesStarInLabel: true}
 }
 
 func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {

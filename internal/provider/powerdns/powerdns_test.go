@@ -22,8 +22,11 @@ import (
 
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/providertest"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 func TestMain(m *testing.M) { providertest.Main(m) }
@@ -89,6 +92,19 @@ func (p *realPowerDNS) Fail(f providertest.Fault, n int) bool {
 func TestPowerDNSServer(t *testing.T) {
 	t.Parallel()
 	providertest.Conformance(t, false, newRealPowerDNS)
+}
+
+// The API refuses a star inside a label, which the usual name of a wildcard's ownership record would have.
+func TestWildcardWithOwnershipRecord(t *testing.T) {
+	t.Parallel()
+	server := newRealPowerDNS(t)
+	w := publishtest.NewSource(t, publishtest.Service("*.apps.example.test", "192.0.2.1")).Up("192.0.2.1")
+	o := providertest.FastOptions(w, server.Backend(t))
+	o.Registry = &publish.Registry{}
+	providertest.Run(t, o, 1)
+	testhelp.Until(t, "the wildcard has its address", func() bool {
+		return slices.Contains(server.Records("example.test."), "*.apps.example.test. 30 IN A 192.0.2.1")
+	})
 }
 
 // askAPI speaks to the server as its administrator does.
