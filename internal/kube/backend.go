@@ -162,11 +162,28 @@ func (t *translation) coverageAt(n rota.Name, c *claim, neighbors []*claim) cove
 		return t.lastCoverage(n, c)
 	}
 	out := t.seenCoverage(n, c, neighbors)
-	mayMissObjects := t.cluster.hasUnreadGatewayKinds() || t.cluster.isUnread(ingressLabel, c.key.namespace)
-	if out.isLimited() && mayMissObjects && !c.listenerFails {
+	if out.isLimited() && !c.listenerFails && t.defersToUnreadKinds(n, c) {
 		return t.lastCoverage(n, c)
 	}
 	return out
+}
+
+// defersToUnreadKinds reports whether the addresses of a claim keep their last coverage, because an Ingress or a route
+// that rota has not read may serve / there.
+//
+// An address that is new to the name has no clients to keep, so it is judged by the objects already read. For example,
+// the address of an ACME solver would otherwise get clients while rota waits for a kind whose CRD is missing. That
+// does not apply after a failed request, because a missing permission could keep a working address out for ever.
+func (t *translation) defersToUnreadKinds(n rota.Name, c *claim) bool {
+	isNew := len(t.lastEndpoints(n, c)) == 0
+	for p := range t.cluster.unread {
+		mayServeRoot := p.isOfGatewayAPI() || p.has(ingressLabel, c.key.namespace)
+		hasFailed := !t.cluster.awaited[p]
+		if mayServeRoot && (hasFailed || !isNew) {
+			return true
+		}
+	}
+	return false
 }
 
 // seenCoverage is coverageAt according to the objects that rota has read.

@@ -525,6 +525,43 @@ func TestAddressesOfANameThatIsNotShared(t *testing.T) {
 	x.after(5, "the application gets it, although it is the newest object", shop, "1")
 }
 
+// rota starts while an ACME solver is at 10.0.0.5, and the application is at 10.0.0.1.
+func TestAddressWhileAKindIsUnread(t *testing.T) {
+	const (
+		solverIsOut   = "10.0.0.1 tcp:443 10.0.0.5 tcp:80 draining"
+		solverIsInUse = "10.0.0.1 tcp:443 10.0.0.5 tcp:80"
+	)
+	application := testRoute{listener: "https", rules: toLive}
+	solver := ingressWithPath("solver", "/.well-known/acme-challenge/a", "live", "10.0.0.5")
+	for name, c := range map[string]struct {
+		awaited, failed string // kinds
+		servedBefore    bool
+		want            string
+	}{
+		"a new address":                    {awaited: tlsRouteLabel, want: solverIsOut},
+		"a kind without routes has failed": {awaited: tlsRouteLabel, failed: dnsEndpointLabel, want: solverIsOut},
+		"a kind of routes has failed":      {awaited: tlsRouteLabel, failed: grpcRouteLabel, want: solverIsInUse},
+		"the address has clients":          {awaited: tlsRouteLabel, servedBefore: true, want: solverIsInUse},
+	} {
+		w := newWorldWithNames()
+		w.source.Hostnames[0].Shared = true
+		w.source.StatusPublish = nil
+		before := []any{application}
+		if c.servedBefore {
+			before = append(before, ingressWithPath("root", "/", "live", "10.0.0.5"))
+		}
+		w.set(gatewayCluster(before...)...)
+		w.shop(t)
+
+		w.set(gatewayCluster[any](application, solver)...)
+		w.cluster.awaited = map[part]bool{{kind: c.awaited}: true}
+		w.cluster.unread = map[part]bool{{kind: c.awaited}: true, {kind: c.failed}: true}
+		if got, _, _ := strings.Cut(w.shop(t), ","); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
 func TestWarningsOfASharedName(t *testing.T) {
 	w := newWorldWithNames()
 	x := newInstallation(t)

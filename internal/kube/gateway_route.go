@@ -197,7 +197,7 @@ func (in *input) watchesAllRoutes() bool {
 // waits a few seconds for kinds whose CRD is missing.
 func (c *cluster) hasUnreadGatewayKinds() bool {
 	for p := range c.unread {
-		if slices.ContainsFunc(kinds, func(k kind) bool { return k.label == p.kind && k.group == gatewayGroup }) {
+		if p.isOfGatewayAPI() {
 			return true
 		}
 	}

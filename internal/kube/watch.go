@@ -35,6 +35,15 @@ type informer struct {
 // part is the objects of one kind in one namespace, or in all if that is empty.
 type part struct{ kind, namespace string }
 
+// has reports whether the part contains the objects of a kind in a namespace.
+func (p part) has(kind, namespace string) bool {
+	return p.kind == kind && (p.namespace == namespace || p.namespace == metav1.NamespaceAll)
+}
+
+func (p part) isOfGatewayAPI() bool {
+	return slices.ContainsFunc(kinds, func(k kind) bool { return k.label == p.kind && k.group == gatewayGroup })
+}
+
 // newRun makes the informers. Each needs the rights to list and to watch.
 func (s *Source) newRun(ctx context.Context) *run {
 	r := &run{changed: make(chan struct{}, 1), events: newEvents(ctx, s.client, s.report)}
