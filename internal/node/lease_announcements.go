@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Only the holder of the Lease has publishers, so only the holder knows that a DNS cannot be written, or keeps a dead
-// address. It writes these troubles into the Lease, which every standby reads anyway. A request to the holder would cost
-// hundreds of connections in a DaemonSet.
+// Only the holder of the Lease runs the parts of a term, such as publishers and discovery. So only the holder knows that
+// a DNS cannot be written, or that a new name waits. It writes these troubles into the Lease, which every standby reads
+// anyway. A request to the holder would cost hundreds of connections in a DaemonSet.
 
 // announcedTrouble is a trouble as the Lease has it. Replicas of different releases read it.
 type announcedTrouble struct {
@@ -24,16 +25,20 @@ type announcedTrouble struct {
 	rota.TroubleFacts
 }
 
-// maxAnnouncedTroubles keeps the Lease small.
-const maxAnnouncedTroubles = 8
+// These limits keep the Lease small. A text may quote any error, and the API server refuses a renewal that is too large.
+const (
+	maxAnnouncedTroubles = 8
+	maxAnnouncedText     = 2000 // bytes
+)
 
-// troublesForStandbys is kube.ElectionOptions.Troubles.
+// troublesForStandbys is kube.ElectionOptions.Troubles. It omits the troubles of the parts that every replica runs,
+// because each replica reports its own.
 func (m *leaseMode) troublesForStandbys() string {
 	t := m.term.Load()
 	if t == nil {
 		return ""
 	}
-	return troublesToAnnounce(slices.Concat(m.node.FreezeTroubles(), m.node.LeaderTroubles(), t.own.trials.troubles()))
+	return troublesToAnnounce(slices.Concat(m.node.FreezeTroubles(), m.node.LeaderTroubles(), t.parts.Troubles()))
 }
 
 // troublesToAnnounce returns the text of the Lease's annotation.
@@ -43,15 +48,16 @@ func troublesToAnnounce(all []rota.Trouble) string {
 		standbysKnow := trouble.Kind == rota.TroubleNoQuorum // see holderAbstains
 		if !standbysKnow && len(out) < maxAnnouncedTroubles {
 			out = append(out, announcedTrouble{
-				Kind: trouble.Kind, Subject: trouble.Subject, Text: trouble.Text(), TroubleFacts: trouble.Facts,
+				Kind: trouble.Kind, Subject: trouble.Subject, TroubleFacts: trouble.Facts,
+				Text: text.Truncate(trouble.Text(), maxAnnouncedText),
 			})
 		}
 	}
 	if out == nil {
 		return ""
 	}
-	text, _ := json.Marshal(out) // these types cause no error
-	return string(text)
+	annotation, _ := json.Marshal(out) // these types cause no error
+	return string(annotation)
 }
 
 // troublesOfHolder returns what a recent renewal of another replica has announced.

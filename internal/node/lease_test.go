@@ -93,3 +93,43 @@ func TestLeaseCarriesTheFactsOfTroubles(t *testing.T) {
 		t.Errorf("%s\ngives %#v", annotation, got)
 	}
 }
+
+func TestLongTroubleFitsIntoTheLease(t *testing.T) {
+	const limitOfAnnotations = 256 << 10 // of the API server
+	long := rota.Trouble{Kind: rota.TroubleTargetFiles, Cause: strings.Repeat("x", limitOfAnnotations)}
+	annotation := troublesToAnnounce([]rota.Trouble{long})
+	if len(annotation) > limitOfAnnotations/2 || len(announcedTroubles("ams", annotation)) != 1 {
+		t.Errorf("the annotation has %d bytes", len(annotation))
+	}
+}
+
+func TestStandbyWarnsOfTroublesThatOnlyTheHolderKnows(t *testing.T) {
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		holder, standby := c.Nodes[0], c.Nodes[1]
+		has := func(m *nodetest.Node, kind rota.TroubleKind) bool {
+			return slices.ContainsFunc(m.Troubles(), func(x rota.Trouble) bool { return x.Kind == kind })
+		}
+
+		const service = "  gone.lb.test: {endpoints: [gone.example.net], publish: dns}\n"
+		c.Edit("services:\n", "services:\n"+service)
+		c.Await("the holder's lookup fails", func() bool { return has(holder, rota.TroubleLookupFailed) })
+		time.Sleep(10 * time.Second)
+		want := holder.Name + ": " + holder.Troubles()[0].Text()
+		if got := standby.Status().Others; !slices.Equal(got, []string{want}) {
+			t.Errorf("the standby says %q, want %q", got, want)
+		}
+
+		c.Edit(service, "")
+		c.Await("the warning ends", func() bool { return len(standby.Status().Others) == 0 })
+
+		holder.EditFile("services:", "mistake:")
+		_ = holder.Reload() // it is refused
+		time.Sleep(10 * time.Second)
+		if !has(holder, rota.TroubleConfigRefused) {
+			t.Fatalf("the holder has the troubles %v", holder.Troubles())
+		}
+		if got := standby.Status().Others; len(got) > 0 {
+			t.Errorf("the standby warns of a file that only concerns the holder's pod: %q", got)
+		}
+	})
+}
