@@ -254,10 +254,11 @@ safety: {fail_open_below: 0%, min_hold: 0s}
 publish: {dynu: {type: dynu, token: {file: dynu.token}}}
 services: {www.example.org: {endpoints: [192.0.2.1], check: "https://{}/", interval: 5s, publish: dynu}}
 `},
-		{"fail-open", "rrdnsd", `{"enable_fail_open": true, "update_method": "dynu", "update_credentials": "token", "services": []}`, fromRrdnsd + `
+		{"fail-open", "rrdnsd", `{"enable_fail_open": true, "update_method": "dynu", "update_credentials": "token",
+ "services": [{"fqdn": "www.example.org", "healthcheck": "http://{}/", "ipaddrs": ["192.0.2.1", "192.0.2.2", "192.0.2.3"]}]}`, fromRrdnsd + `
 safety: {fail_open_below: 50%, min_hold: 0s}
 publish: {dynu: {type: dynu, token: {file: dynu.token}}}
-services: {}
+services: {www.example.org: {endpoints: [192.0.2.1, 192.0.2.2, 192.0.2.3], check: "http://{}/", publish: dynu}}
 `},
 		{"a key for Knot", "rrdnsd", `{"update_method": "knsupdate", "update_resolvers": ["192.0.2.53:53"], "update_credentials": "hmac-sha1:lb.:c2VjcmV0", "services": []}`, fromRrdnsd + `
 safety: {min_hold: 0s}
