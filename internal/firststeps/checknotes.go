@@ -26,7 +26,7 @@ const (
 	// A blind check keeps passing while the application is dead.
 	noteRedirect = "The check sees only a redirect, which a proxy also sends while the application is down. " +
 		"If an application runs behind the redirect, check a page of that application instead."
-	noteHTTPSPage     = "The check follows the redirect to https, where only status 502 or 504 counts as a failure."
+	noteHTTPSPage     = "The check follows the redirect to https, where only a hung page or status 502 or 504 counts as a failure."
 	noteLoginRedirect = "The check sees only a redirect to a login, which a proxy also sends while the application is down. " +
 		"Check a page that needs no login instead, such as /health."
 	noteLoginPage = "The check sees only a login page. If a proxy or a separate service serves that page, " +

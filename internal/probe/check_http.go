@@ -105,14 +105,19 @@ func probeHTTP(ctx context.Context, r *run) finding {
 	if p.path == "" {
 		p.path = "/"
 	}
+	if r.page.isNext {
+		if f, hasFinding := r.probePage(ctx, p); hasFinding {
+			return f
+		}
+	}
 	for hops := 0; ; hops++ {
 		f, next := r.fetch(ctx, p)
 		if next == nil {
 			if hops > 0 && f.status == rota.Up && isLoginPath(p.path) {
 				f.redirect = r.shownRedirect(p, p.path)
 			}
-			if f.httpsPath != "" {
-				return r.judgeHTTPSPage(ctx, p, f)
+			if f.redirectsToPage && r.plan.once {
+				return r.addPage(ctx, p, f)
 			}
 			return f
 		}
@@ -288,9 +293,7 @@ func (r *run) judgeResponse(ctx context.Context, p httpRequest, a httpResponse) 
 	redirects := isRedirect(a.status) && a.value("Location") != ""
 	if redirects {
 		f.redirect = r.shownRedirect(p, a.value("Location"))
-	}
-	if redirects && r.plan.asksHTTPSPage() {
-		f.httpsPath = r.httpsPath(p, a.value("Location"))
+		f.redirectsToPage = r.redirectsToPage(p, a.value("Location"))
 	}
 	// A pattern that must match fails if it is given too little text. Only body_not passes for lack of text.
 	switch {

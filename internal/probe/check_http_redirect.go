@@ -2,7 +2,9 @@ package probe
 
 import (
 	"context"
+	"maps"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -12,97 +14,256 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// A proxy on port 80 redirects to https without asking its application. So the probe also requests that https page, at
-// the same address. The user has not configured this request, and it may fail for reasons that clients do not have: a
-// firewall, a private CA, a rate limit. Only 502 and 504 count, with which a proxy says that its application is dead.
+// A proxy on port 80 redirects to https without asking its application. So every second probe requests "the page"
+// instead: the check's own path on port 443 of the same address. The user has not configured this request, and it may
+// fail for reasons that clients do not have: a firewall, a private CA, a rate limit, a short timeout. Only the signs of
+// a dead or hung application therefore fail the check.
+//
+// This file has the whole rule. docs/reference/checks.md shows it as a table, and DESIGN.md gives the reasons.
 
-// hurriedWait is how long a hurried probe waits for the https page, in addition to two times the duration of the first
-// request. That is enough for the further round trips of TLS.
-const hurriedWait = 250 * time.Millisecond
+const (
+	// uncountedSilences is how often in a row a quick page may stay silent before that counts as a failure. These
+	// probes keep the regular interval, so a page may be slow for two intervals, for example during a nightly job.
+	uncountedSilences = 2
+	// probesWithoutPage is how many probes ask only port 80 after the page has said nothing about the application.
+	probesWithoutPage = 6
+	// limitedFor is how long pages are skipped at an address that may have applied a rate limit to a configured check.
+	limitedFor = 10 * time.Second
+)
 
-// isHurried reports whether the next probe of e must not wait long for the https page, because a vote may depend on
-// its success. Otherwise a firewall that drops port 443 would delay each return by two timeouts. A target that has
-// failed because of a status gets the whole timeout, since it would pass whenever its 502 comes late.
-func (e *entry) isHurried() bool {
-	voteMayWait := e.opinion.Status != rota.Up || e.fast
-	return voteMayWait && e.opinion.Class != rota.ClassStatus
+// pageResult is the outcome of a request for the page.
+type pageResult uint8
+
+const (
+	pageNotAsked    pageResult = iota
+	pageNoHandshake            // so the same probe has asked port 80
+	pageSilent                 // no response after the handshake
+	pageQuick                  // 2xx or 3xx, in less than half the timeout
+	pageSlow                   // 2xx or 3xx, but later
+	pageBadGateway             // 502 or 504, with which a proxy says that its application is dead
+	pageUnclear                // any other status, or a connection that has ended without a response
+)
+
+// askedPort80 reports whether a scheduled probe with this result has sent the configured request.
+func (p pageResult) askedPort80() bool { return p == pageNotAsked || p == pageNoHandshake }
+
+// pageState is what the scheduler remembers about the page of a target. It stays zero if port 80 does not redirect.
+type pageState struct {
+	isNext   bool  // the next probe asks the page, and not port 80
+	isQuick  bool  // the last 2xx or 3xx was quick; a proxy's own errors say nothing about the speed of the page
+	silences uint8 // of a quick page, in a row; at most uncountedSilences
+	skips    uint8 // how many more probes ask only port 80
 }
 
-// asksHTTPSPage reports whether the check is a request to port 80 that says nothing about redirects.
-func (p *compiledCheck) asksHTTPSPage() bool {
-	isPort80 := p.check.Kind == rota.KindHTTP && p.check.Port == defaultPort(false)
-	return isPort80 && !p.check.Follow && slices.Equal(p.status, defaultStatus)
+// after returns the state after a probe. redirects says whether port 80 has answered with a redirect to the page.
+func (s pageState) after(page pageResult, status rota.Status, redirects bool) pageState {
+	if page.askedPort80() && status == rota.Up && !redirects {
+		return pageState{}
+	}
+	switch page {
+	case pageNotAsked:
+		return s.afterPort80(status)
+	case pageSilent:
+		if !s.isQuick {
+			return pageState{}
+		}
+		return pageState{isNext: true, isQuick: true, silences: min(s.silences+1, uncountedSilences)}
+	case pageBadGateway:
+		return pageState{isNext: true, isQuick: s.isQuick}
+	case pageNoHandshake, pageUnclear:
+		return pageState{isQuick: s.isQuick, skips: probesWithoutPage}
+	}
+	return pageState{isQuick: page == pageQuick}
 }
 
-// httpsPath returns the path and query of a redirect to https with the name that was asked. For other redirects it
-// returns "".
-func (r *run) httpsPath(from httpRequest, location string) string {
+// afterPort80 returns the state after a result of port 80 alone. A failure ends the skips, because a server that was
+// down had no handshake either, and its application may start later than its proxy.
+func (s pageState) afterPort80(status rota.Status) pageState {
+	switch status {
+	case rota.Up:
+		s.skips = max(s.skips, 1) - 1
+	case rota.Down, rota.Draining:
+		s.skips = 0
+	}
+	s.isNext = status == rota.Up && s.skips == 0
+	return s
+}
+
+// The scheduler's part: which request comes next, when it comes, and whether a redirect counts.
+
+// pageStateForProbe returns the state with which the next probe of e starts.
+func (s *scheduler) pageStateForProbe(e *entry) pageState {
+	page := e.page
+	isFailing := e.opinion.Status == rota.Down || e.failures > 0 || page.silences > 0
+	if page.isNext && !isFailing && s.limited.has(s.list.addresses.at(int(e.place)), s.now()) {
+		page.isNext = false
+	}
+	return page
+}
+
+// applyRedirect adds a probe to e.page, and returns the observation to use. awaitsPage says that the probe is not
+// counted, because a target that is not up has shown only its redirect. The caller holds the prober's mu.
+func (s *scheduler) applyRedirect(e *entry, t *Trace, o rota.Observation) (_ rota.Observation, awaitsPage bool) {
+	if t.mayBeLimitedAtPort443() && e.opinion.Status != rota.Down {
+		s.limited.add(t.Address, s.now())
+	}
+	sawOnlyRedirect := t.redirectsToPage && t.page == pageNotAsked
+	hasTriedPage := e.successes > 0 || e.page.skips > 0 // since the last failure
+	e.page = e.page.after(t.page, o.Status, t.redirectsToPage)
+	if sawOnlyRedirect && !hasTriedPage && e.opinion.Status != rota.Up {
+		return notCounted(o, "rota asks for the https page first"), true
+	}
+	return o, false
+}
+
+// pageDue returns the time of the probe that follows a redirect which was not counted. All names of a server return
+// together, so each of them adds a fast interval to the wait. Otherwise the server would get twice their requests.
+func (s *scheduler) pageDue(e *entry, began, now int64) int64 {
+	timing := e.plan.check.Timing
+	names := time.Duration(s.list.phases[e.place].sharing())
+	wait := min(names*s.pacer.fastInterval(timing), timing.Interval)
+	return max(began+int64(wait), now)
+}
+
+// mayBeLimitedAtPort443 reports whether a rate limit may have refused a configured check of port 443. HAProxy and
+// Apache's mod_evasive refuse with 403. A check that expects such a status has met no limit.
+func (t *Trace) mayBeLimitedAtPort443() bool {
+	isRefusal := func(status int) bool {
+		return status == http.StatusForbidden || status == http.StatusTooManyRequests ||
+			status == http.StatusServiceUnavailable
+	}
+	return t.Port == defaultPort(true) && (isRefusal(t.httpStatus) || isRefusal(t.limitStatus))
+}
+
+// limitedAddresses has the addresses at which a configured check has recently met a rate limit on port 443.
+//
+// For example, twenty names check http://{}/ and one checks https://{}/. The pages of the twenty would use up the
+// server's limit, and the last name would fail over although it works. So these pages are skipped for a while.
+type limitedAddresses struct {
+	until     map[netip.Addr]int64
+	nextSweep int64
+}
+
+func (l *limitedAddresses) add(addr netip.Addr, now int64) {
+	if l.until == nil {
+		l.until = map[netip.Addr]int64{}
+	}
+	if now >= l.nextSweep {
+		maps.DeleteFunc(l.until, func(_ netip.Addr, until int64) bool { return now >= until })
+		l.nextSweep = now + int64(limitedFor)
+	}
+	l.until[addr] = now + int64(limitedFor)
+}
+
+func (l *limitedAddresses) has(addr netip.Addr, now int64) bool { return now < l.until[addr] }
+
+// The probe's part: the request for the page, and its finding.
+
+// redirectsToPage reports whether a redirect leads from port 80 to https, with the name that was asked. A check that
+// says how to treat redirects has no page.
+func (r *run) redirectsToPage(from httpRequest, location string) bool {
+	check := &r.plan.check
+	isPort80 := check.Kind == rota.KindHTTP && check.Port == defaultPort(false)
+	if !isPort80 || check.Follow || !slices.Equal(r.plan.status, defaultStatus) {
+		return false
+	}
 	to, err := url.Parse(location)
 	if err != nil || to.Scheme != "https" || to.Port() != "" && to.Port() != "443" {
-		return ""
+		return false
 	}
 	asked := url.URL{Host: r.headerFields(from)[0].Value}
-	path := to.RequestURI()
-	if !strings.EqualFold(to.Hostname(), asked.Hostname()) || rota.SentTextProblem("path", path) != "" {
-		return ""
-	}
-	return strings.Clone(path) // the location may share the memory of the response
+	return strings.EqualFold(to.Hostname(), asked.Hostname())
 }
 
-// judgeHTTPSPage requests the page to which the request from was redirected. passed is the finding of that redirect.
-func (r *run) judgeHTTPSPage(ctx context.Context, from httpRequest, passed finding) finding {
-	if !r.hasBadStatus && r.p.limited.has(r.addr, r.now()) { // A target that has got a 502 must not pass for this reason.
-		return passed
-	}
+// addPage requests the page after the redirect has passed. It is for Prober.Once, which has no later probe.
+func (r *run) addPage(ctx context.Context, configured httpRequest, redirect finding) finding {
 	if r.answered.IsZero() {
 		r.answered = r.now() // the response time of a target stays that of the configured request
 	}
-	host := strings.TrimSuffix(r.headerFields(from)[0].Value, ":80")
-	request := httpRequest{tls: true, method: http.MethodGet, host: host, path: passed.httpsPath, crossOrigin: true}
-	if from.method == http.MethodHead {
-		request.method = http.MethodHead
+	page, _ := r.probePage(ctx, configured)
+	if page.status == rota.Down {
+		return page
 	}
-	done := r.begin("https")
-	response := r.fetchHTTPSPage(ctx, request)
-	if response.status == 0 {
-		done("no response, which does not count")
-		return passed
+	if page.sawHTTPS {
+		redirect.redirect, redirect.sawHTTPS = page.redirect, true
 	}
-	done("status " + strconv.Itoa(response.status))
-
-	switch status := response.status; {
-	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout:
-		f := down(rota.ClassStatus, "status %d after the redirect to https", status)
-		f.httpStatus = status
-		return f
-	case isRedirect(status):
-		if next := r.shownRedirect(request, response.value("Location")); next != "" {
-			passed.redirect, passed.sawHTTPS = next, true
-		}
-	case status/100 == 2:
-		passed.redirect, passed.sawHTTPS = "", true
-	}
-	return passed
+	return redirect
 }
 
-// fetchHTTPSPage sends the request to port 443. The status of the response is 0 if none has arrived in time.
+// probePage requests the page in place of the configured request. Without a handshake, it returns no finding.
+func (r *run) probePage(ctx context.Context, configured httpRequest) (f finding, hasFinding bool) {
+	host := strings.TrimSuffix(r.headerFields(configured)[0].Value, ":80")
+	request := httpRequest{tls: true, method: http.MethodGet, host: host, path: configured.path, crossOrigin: true}
+	if configured.method == http.MethodHead {
+		request.method = http.MethodHead
+	}
+
+	began, done := r.now(), r.begin("https")
+	response, hadHandshake := r.fetchPage(ctx, request)
+	if !hadHandshake {
+		done("no handshake, so port 80 decides")
+		r.trace.page = pageNoHandshake
+		return finding{}, false
+	}
+	if response.headComplete {
+		done("status " + strconv.Itoa(response.status))
+	} else {
+		done("no response")
+	}
+
+	f, r.trace.page = r.judgePage(request, response, r.now().Sub(began))
+	if f.status == rota.Up && !f.sawHTTPS { // readiness must know that the check has not reached the application
+		f.redirect = r.shownRedirect(request, request.path)
+	}
+	return f, true
+}
+
+// judgePage turns the response of the page, or the lack of a response after the handshake, into a finding.
+func (r *run) judgePage(request httpRequest, response httpResponse, took time.Duration) (finding, pageResult) {
+	const withStatus = "status %d after the redirect to https"
+	switch status := response.status; {
+	case !response.headComplete && timedOut(response.err):
+		return r.judgeSilentPage(), pageSilent
+	case !response.headComplete:
+		return up("no valid response after the redirect to https, which does not fail the check"), pageUnclear
+	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout:
+		f := down(rota.ClassStatus, withStatus, status)
+		f.httpStatus = status
+		return f, pageBadGateway
+	case status < 200 || status > 399:
+		return up(withStatus+", which does not fail the check", status), pageUnclear
+	}
+
+	f := up(withStatus, response.status)
+	if location := response.value("Location"); isRedirect(response.status) && location != "" {
+		f.redirect = r.shownRedirect(request, location)
+	}
+	f.sawHTTPS = response.status < 300 || f.redirect != ""
+	if took < r.plan.check.Timeout/2 {
+		return f, pageQuick
+	}
+	return f, pageSlow
+}
+
+// judgeSilentPage tells a hung application from a slow page. A proxy sends its 504 only long after the check's timeout.
+func (r *run) judgeSilentPage() finding {
+	const silent = "no response within %v after the redirect to https"
+	timeout := r.plan.check.Timeout
+	switch {
+	case !r.page.isQuick:
+		return up(silent+", but the page may just be slow", timeout)
+	case r.page.silences < uncountedSilences:
+		return unknown(rota.ClassTimeout, silent+": not counted, the page may be slow for a moment", timeout)
+	}
+	return down(rota.ClassTimeout, silent, timeout)
+}
+
+// fetchPage sends the request to port 443. The handshake gets a third of the timeout, so that the same probe can still
+// ask port 80.
 //
 // The request has a run and a trace of its own, so that its connection and its certificate do not count as those of
 // the check. The certificate is not verified, because the check could not name a CA, and no credential is sent.
-func (r *run) fetchHTTPSPage(ctx context.Context, request httpRequest) httpResponse {
-	now := r.now()
-	limit := r.trace.Started.Add(r.plan.check.Timeout).Sub(now)
-	if r.hurried {
-		limit = min(limit, hurriedWait+2*now.Sub(r.trace.Started))
-	}
-	if r.loop != nil {
-		ctx = r.loop.withTimeout(limit)
-	} else {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, limit)
-		defer cancel()
-	}
-
+func (r *run) fetchPage(ctx context.Context, request httpRequest) (response httpResponse, hadHandshake bool) {
 	check := &compiledCheck{maxBody: r.plan.maxBody, check: rota.Check{
 		Kind: rota.KindHTTPS, Port: defaultPort(true), Verify: rota.VerifyNone,
 		Header: r.plan.check.Header, ProxyProtocol: r.plan.check.ProxyProtocol,
@@ -110,18 +271,30 @@ func (r *run) fetchHTTPSPage(ctx context.Context, request httpRequest) httpRespo
 	second := &run{
 		p: r.p, addr: r.addr, from: r.from, parent: r.parent, loop: r.loop, buffer: r.buffer, secrets: r.secrets,
 		plan:  &checkPlan{planKey: planKey{compiledCheck: check, host: request.host}, allGroupsSince: r.plan.allGroupsSince},
-		trace: &Trace{Started: now},
+		trace: &Trace{Started: r.now()},
 	}
-	c, tcp, release, bad := second.openConn(ctx, true)
+
+	handshakeCtx, endLimit := r.limitStep(ctx, r.plan.check.Timeout/3)
+	c, tcp, release, bad := second.openConn(handshakeCtx, true)
 	if bad != nil {
-		return httpResponse{}
+		endLimit()
+		return httpResponse{}, false
 	}
-	defer func() { release(); _ = tcp.Close() }()
-	response := second.exchange(c, request)
+	defer func() { _ = tcp.Close() }()
+	release()
+	isLate := handshakeCtx.Err() != nil // the limit may still interrupt the connection
+	endLimit()
+	if isLate {
+		return httpResponse{}, false
+	}
+
+	release = second.attachDeadline(ctx, tcp)
+	defer release()
+	response = second.exchange(c, request)
 	if response.err == nil && check.maxBody > 0 {
 		second.buffer = responseBuffers.Get().(*responseBuffer) // the caller still reads the response
 		second.finishConn(c, tcp)
 		responseBuffers.Put(second.buffer)
 	}
-	return response
+	return response, true
 }

@@ -1,179 +1,513 @@
 package probe
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
+	"sync"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/sim"
 	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
-// redirectingProxy is a network with one server, whose port 80 redirects.
-type redirectingProxy struct {
+var (
+	mainProxy    = netip.MustParseAddr("192.0.2.1")
+	standbyProxy = netip.MustParseAddr("192.0.2.2")
+)
+
+// redirectingProxies is a network in virtual time with two web servers. Their certificates are not trusted.
+//
+// A reply is a status, which may be followed by a delay as in "200/2s", or one of the words "drain", "close", "silent",
+// "refuse" and "drop". Status 301 redirects to https. The last two words act on the connection.
+type redirectingProxies struct {
 	sockets.Network
-	plain, secure *httptest.Server
-	dropsHTTPS    bool
-	httpsDials    atomic.Int32
+	began    time.Time
+	location string // of status 301; empty: the same URL with https
+
+	mu       sync.Mutex // guards the fields below, and is held during calls of these functions
+	onDial   func(to netip.AddrPort) (reply string)
+	reply    func(r *http.Request) string
+	requests []proxyRequest
 }
 
-// newRedirectingProxy returns a server with an untrusted certificate. Without a page, a firewall drops port 443.
-func newRedirectingProxy(t *testing.T, location string, page http.HandlerFunc) *redirectingProxy {
-	p := &redirectingProxy{dropsHTTPS: page == nil}
-	p.plain = httptest.NewServer(http.RedirectHandler(location, http.StatusMovedPermanently))
-	p.secure = httptest.NewTLSServer(page)
-	t.Cleanup(p.plain.Close)
-	t.Cleanup(p.secure.Close)
-	return p
+type proxyRequest struct {
+	*http.Request
+	at time.Duration
 }
 
-func (p *redirectingProxy) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	server := p.plain
-	if address == "192.0.2.1:443" {
-		p.httpsDials.Add(1)
-		if p.dropsHTTPS {
-			<-ctx.Done()
-			return nil, ctx.Err()
+func newRedirectingProxies(t *testing.T) *redirectingProxies {
+	network := sim.NewNetwork(1)
+	w := &redirectingProxies{Network: network.Process("192.0.2.9"), began: time.Now()}
+	w.onDial = func(netip.AddrPort) string { return "" }
+	for _, addr := range []netip.Addr{mainProxy, standbyProxy} {
+		process := network.Process(addr.String())
+		for port, start := range map[string]func(*httptest.Server){
+			":80": (*httptest.Server).Start, ":8080": (*httptest.Server).Start, ":443": (*httptest.Server).StartTLS,
+		} {
+			listener, err := process.Listen(t.Context(), "tcp", port)
+			if err != nil {
+				t.Fatal(err)
+			}
+			quiet := slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+			start(&httptest.Server{Listener: listener, Config: &http.Server{Handler: w, ErrorLog: quiet}})
+			t.Cleanup(func() {
+				process.Kill()
+				listener.Close()
+				time.Sleep(time.Minute) // lets the handlers end
+			})
 		}
-		server = p.secure
 	}
-	return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
+	return w
 }
 
-func (p *redirectingProxy) probe(t *testing.T, check rota.Check, hurried bool) *Trace {
-	check.Kind, check.Host, check.Timeout = rota.KindHTTP, "www.example.org", patient
-	if check.Port == 0 {
-		check.Port = 80
+func (w *redirectingProxies) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	w.mu.Lock()
+	reply := w.onDial(netip.MustParseAddrPort(address))
+	w.mu.Unlock()
+	switch reply {
+	case "refuse":
+		return nil, syscall.ECONNREFUSED
+	case "drop":
+		<-ctx.Done()
+		return nil, ctx.Err()
 	}
-	secret := func(rota.SecretSource) ([]byte, error) { return []byte("opensesame"), nil }
-	j := job{addr: netip.MustParseAddr("192.0.2.1"), plan: newCheckPlan(check), hurried: hurried}
-	return New(Options{Network: p, Secret: secret}).runJob(t.Context(), j, nil, nil, new(run))
+	return w.Network.DialContext(ctx, network, address)
 }
 
+func (w *redirectingProxies) ServeHTTP(out http.ResponseWriter, r *http.Request) {
+	w.mu.Lock()
+	w.requests = append(w.requests, proxyRequest{r, time.Since(w.began)})
+	reply, delay, _ := strings.Cut(w.reply(r), "/")
+	w.mu.Unlock()
+	wait, _ := time.ParseDuration(delay)
+	time.Sleep(wait)
+	switch reply {
+	case "silent":
+		<-r.Context().Done()
+		fallthrough
+	case "close":
+		panic(http.ErrAbortHandler)
+	case "drain":
+		out.Header().Set(rota.DefaultDrainHeader, "1")
+		reply = "301"
+	}
+	status, _ := strconv.Atoi(reply)
+	out.Header().Set("Location", cmp.Or(w.location, "https://"+r.Host+r.RequestURI))
+	out.WriteHeader(status)
+}
+
+// change replaces the behavior of the servers while a prober runs.
+func (w *redirectingProxies) change(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+// timesOf returns when a name was requested at port 80, or with TLS.
+func (w *redirectingProxies) timesOf(host string, withTLS bool) (times []time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range w.requests {
+		if r.Host == host && (r.TLS != nil) == withTLS {
+			times = append(times, r.at)
+		}
+	}
+	return times
+}
+
+// redirectTo returns the replies of servers that redirect port 80, and ask page for their other replies.
+func redirectTo(page func(*http.Request) string) func(*http.Request) string {
+	return func(r *http.Request) string {
+		if r.TLS == nil {
+			return "301"
+		}
+		return page(r)
+	}
+}
+
+func workingPage(*http.Request) string { return "200" }
+
+func plainCheck(host string) rota.Check {
+	return rota.Check{Kind: rota.KindHTTP, Port: 80, Host: host, Timing: rota.DefaultTiming()}
+}
+
+// probeScript probes one target until it has caused a number of events. The replies of each port are used in order, and
+// the last reply is repeated. An event is the port of a connection, or a vote that has changed before that connection.
+func probeScript(t *testing.T, check rota.Check, port80, port443 string, count int) (events []string, at []time.Duration) {
+	w := newRedirectingProxies(t)
+	p, target := New(Options{Network: w}), rota.NewTarget(mainProxy, check)
+	replies := map[uint16][]string{80: strings.Fields(port80), 443: strings.Fields(port443)}
+	reply, vote, done := "", rota.Unknown, make(chan struct{})
+	add := func(event string) {
+		if len(events) == count {
+			return
+		}
+		events, at = append(events, event), append(at, time.Since(w.began))
+		if len(events) == count {
+			close(done)
+		}
+	}
+	w.reply = func(*http.Request) string { return reply }
+	w.onDial = func(to netip.AddrPort) string {
+		if o := p.Report().Opinion(target.ID); o != nil && o.Status != vote {
+			vote = o.Status
+			add(vote.String())
+		}
+		add(strconv.Itoa(int(to.Port())))
+		left := replies[to.Port()]
+		reply, replies[to.Port()] = left[0], left[min(1, len(left)-1):]
+		return reply
+	}
+	p.Set([]rota.Target{target})
+	runProber(t, p)
+	<-done
+	return events, at
+}
+
+func TestProbesBehindARedirect(t *testing.T) {
+	const six = " 80 80 80 80 80 80 "
+	for name, c := range map[string]struct{ port80, port443, want string }{
+		"the ports alternate":        {"301", "200", "80 443 up 80 443 80 443"},
+		"no redirect, no page":       {"200", "502", "80 up 80 80"},
+		"the redirect begins":        {"200 301", "200", "80 up 80 443 80"},
+		"the redirect ends":          {"301 200", "200", "80 443 up 80 80 80"},
+		"port 80 fails":              {"301 500 refuse 301", "200", "80 443 up 80 down 80 80 443 80 up 443"},
+		"port 80 stays dead":         {"301 drop", "200", "80 443 up 80 down 80 80 80"},
+		"port 80 drains":             {"301 drain drain 301", "200", "80 443 up 80 draining 80 80 443 80 up"},
+		"the page fails":             {"301", "200 502 504 200", "80 443 up 80 443 down 443 443 80 up 443"},
+		"502 from the start":         {"301", "502", "80 443 down 443 443"},
+		"only the proxy returns":     {"301 refuse 301", "200 502", "80 443 up 80 down 80 443 443 443"},
+		"3xx passes":                 {"301", "302", "80 443 up 80 443 80"},
+		"500 passes":                 {"301", "500", "80 443 up" + six + "443" + six + "443"},
+		"503 passes":                 {"301", "200 503 200", "80 443 up 80 443" + six + "443 80 443"},
+		"403 passes":                 {"301", "403 502", "80 443 up" + six + "443 down"},
+		"a closed connection passes": {"301", "close", "80 443 up" + six + "443"},
+		"port 443 is refused":        {"301", "refuse", "80 443 80 up" + six + "443 80"},
+		"port 443 is dropped":        {"301", "200 drop", "80 443 up 80 443 80" + six + "443 80 80"},
+		"both ports are dropped":     {"301 301 drop", "200 drop", "80 443 up 80 443 80 down 80 80"},
+		"a return behind a firewall": {"301 301 refuse 301", "drop", "80 443 80 up 80 down 80 443 80 80 up"},
+		"a reboot ends the skips": {
+			"301 301 refuse refuse 301", "200 refuse 502", "80 443 up 80 443 80 down 80 80 443 443 443",
+		},
+		"port 80 needs its whole timeout": {"301/2.5s", "drop", "80 443 80 down 80 80 up"},
+
+		"a quick page hangs":          {"301", "200/1.4s silent", "80 443 up 80 443 443 443 down 443"},
+		"a hung page returns":         {"301", "200 silent silent silent 200", "80 443 up 80 443 443 443 down 443 80 up"},
+		"two silences, twice":         {"301", "200 silent silent 200 silent silent 200", "80 443 up 80 443 443 443 80 443 443 443 80"},
+		"a slow page is silent":       {"301", "200 200/1.6s silent", "80 443 up 80 443 80 443 80 443 80 443 80"},
+		"a page has never answered":   {"301", "silent", "80 443 up 80 443 80 443 80 443 80"},
+		"502 makes no page quick":     {"301", "silent 502 silent", "80 443 up 80 443 down 443 80 up 443 80 443 80"},
+		"502 leaves a page quick":     {"301", "200 502 silent", "80 443 up 80 443 down 443 443 443 443"},
+		"a late 502 fails":            {"301", "200 502/2.5s", "80 443 up 80 443 down"},
+		"silence ends in a dead host": {"301 301 drop", "200 silent drop", "80 443 up 80 443 443 80 down"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				check, want := plainCheck("www.example.org"), strings.Fields(c.want)
+				check.Fall = 1 // so that every counted failure shows
+				if got, _ := probeScript(t, check, c.port80, c.port443, len(want)); !slices.Equal(got, want) {
+					t.Errorf("\ngot  %v\nwant %v", got, want)
+				}
+			})
+		})
+	}
+}
+
+func TestTimesBehindARedirect(t *testing.T) {
+	for name, c := range map[string]struct {
+		port443  string
+		from, to int // events
+		want     time.Duration
+	}{
+		"the first page comes after a fast interval":     {"200", 0, 1, time.Second},
+		"each interval has one request":                  {"200", 3, 9, time.Minute},
+		"the handshake gets a third of the timeout":      {"drop", 1, 2, time.Second},
+		"uncounted silences keep the regular interval":   {"200 silent", 4, 6, 20 * time.Second},
+		"a failed page is repeated at the fast interval": {"200 502", 4, 6, 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				events, at := probeScript(t, plainCheck("www.example.org"), "301", c.port443, c.to+1)
+				if got := at[c.to] - at[c.from]; (got - c.want).Abs() > c.want/20 {
+					t.Errorf("got %v, want %v: %v at %v", got, c.want, events, at)
+				}
+			})
+		})
+	}
+}
+
+func TestFirstPageWaitsForTheOtherNames(t *testing.T) {
+	for names, want := range map[int]time.Duration{3: 3 * time.Second, 12: 10 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newRedirectingProxies(t)
+			w.reply = redirectTo(workingPage)
+			all := []rota.Target{rota.NewTarget(standbyProxy, plainCheck("elsewhere"))}
+			for n := range names {
+				all = append(all, rota.NewTarget(mainProxy, plainCheck(fmt.Sprint("www", n))))
+			}
+			p := New(Options{Network: w})
+			p.Set(all)
+			runProber(t, p)
+			time.Sleep(20 * time.Second)
+			for host, want := range map[string]time.Duration{"www0": want, "elsewhere": time.Second} {
+				got := w.timesOf(host, true)[0] - w.timesOf(host, false)[0]
+				if got.Round(100*time.Millisecond) != want {
+					t.Errorf("%d names: the page of %s came after %v, want %v", names, host, got, want)
+				}
+			}
+		})
+	}
+}
+
+// The pages must not use up a rate limit that a configured check needs, and that check must not hide a dead application.
+func TestRateLimitPausesThePages(t *testing.T) {
+	for name, c := range map[string]struct {
+		shop, page string // the replies for the https check from some moment on, and for the page
+		change     func(shop *rota.Target)
+		isShopDown bool
+		skips      bool
+	}{
+		"403":                  {shop: "403", page: "200", skips: true},
+		"429":                  {shop: "429", page: "200", skips: true},
+		"503":                  {shop: "503", page: "200", skips: true},
+		"another error":        {shop: "500", page: "200"},
+		"the check is down":    {shop: "503", page: "200", isShopDown: true},
+		"the target fails":     {shop: "503", page: "502"},
+		"at another address":   {shop: "503", page: "200", change: func(x *rota.Target) { x.Address = standbyProxy }},
+		"at port 80":           {shop: "503", page: "200", change: func(x *rota.Target) { x.Check.Kind, x.Check.Port = rota.KindHTTP, 80 }},
+		"the check expects it": {shop: "403", page: "200", change: func(x *rota.Target) { x.Check.Status = []rota.StatusRange{{From: 200, To: 403}} }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				check := plainCheck("www")
+				check.Interval = time.Second
+				shop := rota.NewTarget(mainProxy, rota.Check{
+					Kind: rota.KindHTTPS, Port: 443, Host: "shop", Verify: rota.VerifyNone, Timing: check.Timing,
+				})
+				if c.change != nil {
+					c.change(&shop)
+				}
+				w, shopReply := newRedirectingProxies(t), "200"
+				if c.isShopDown {
+					shopReply = "500"
+				}
+				w.reply = func(r *http.Request) string {
+					if r.Host == "shop" {
+						return shopReply
+					}
+					return redirectTo(func(*http.Request) string { return c.page })(r)
+				}
+				p := New(Options{Network: w})
+				p.Set([]rota.Target{rota.NewTarget(mainProxy, check), shop})
+				runProber(t, p)
+				time.Sleep(10 * time.Second)
+				w.change(func() { shopReply = c.shop })
+				time.Sleep(1100 * time.Millisecond)
+				w.change(func() { shopReply = "200" })
+				time.Sleep(20 * time.Second)
+
+				var longestGap time.Duration
+				pages := append(w.timesOf("www", true), time.Since(w.began))
+				for i := range pages[1:] {
+					longestGap = max(longestGap, pages[i+1]-pages[i])
+				}
+				if skipped := longestGap > 3*time.Second; skipped != c.skips || skipped && longestGap < 10*time.Second {
+					t.Errorf("the longest time between two pages is %v", longestGap)
+				}
+				if longestGap > 14*time.Second {
+					t.Errorf("the pages were skipped for %v", longestGap)
+				}
+			})
+		})
+	}
+}
+
+// A name that is down because of the other names has not failed itself, so a single success would turn it up.
+func TestPageDoesNotEndASharedFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newRedirectingProxies(t)
+		w.reply = redirectTo(workingPage)
+		var all []rota.Target
+		for n := range 20 {
+			all = append(all, rota.NewTarget(mainProxy, plainCheck(fmt.Sprint("www", n))))
+		}
+		p := New(Options{Network: w})
+		p.Set(all)
+		runProber(t, p)
+		time.Sleep(35 * time.Second)
+		w.change(func() {
+			w.onDial = func(to netip.AddrPort) string { return map[uint16]string{80: "refuse"}[to.Port()] }
+		})
+		wasDown := map[rota.TargetID]bool{}
+		for range 300 {
+			time.Sleep(100 * time.Millisecond)
+			for _, o := range p.Report().Opinions {
+				if o.Status == rota.Down {
+					wasDown[o.Target] = true
+				} else if wasDown[o.Target] {
+					t.Fatalf("%s is %v again, although port 80 is closed", o.Target, o.Status)
+				}
+			}
+		}
+		if len(wasDown) != len(all) {
+			t.Errorf("only %d targets are down", len(wasDown))
+		}
+	})
+}
+
+// If the standby returned first from an outage of the own line, a service with a manual failback would move there.
+func TestRedirectsReturnTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newRedirectingProxies(t)
+		w.reply = redirectTo(workingPage)
+		main, standby := rota.NewTarget(mainProxy, plainCheck("www")), rota.NewTarget(standbyProxy, plainCheck("www"))
+		both := func(rota.TargetID) []rota.TargetID { return []rota.TargetID{main.ID, standby.ID} }
+		p := New(Options{Network: w, Alternatives: both})
+		p.Set([]rota.Target{main, standby})
+		runProber(t, p)
+		time.Sleep(5 * time.Second)
+		for _, phase := range []struct {
+			reply string
+			want  rota.Status
+		}{{"drop", rota.Down}, {"", rota.Up}} {
+			w.change(func() { w.onDial = func(netip.AddrPort) string { return phase.reply } })
+			for range 300 {
+				time.Sleep(100 * time.Millisecond)
+				if report := p.Report(); report.Opinion(main.ID).Status != report.Opinion(standby.ID).Status {
+					t.Fatalf("only one of the servers is %v", phase.want)
+				}
+			}
+			if got := p.Report().Opinion(main.ID).Status; got != phase.want {
+				t.Fatalf("the servers are %v, want %v", got, phase.want)
+			}
+		}
+	})
+}
+
+// Readiness must not change with every probe.
+func TestEvidenceDoesNotAlternate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, check := newRedirectingProxies(t), plainCheck("www")
+		w.reply = redirectTo(workingPage)
+		check.BodyNot = "error"
+		p, target := New(Options{Network: w}), rota.NewTarget(mainProxy, check)
+		p.Set([]rota.Target{target})
+		runProber(t, p)
+		for page, wantRedirect := range map[string]string{"200": "", "404": "https://www/"} {
+			w.change(func() { w.reply = redirectTo(func(*http.Request) string { return page }) })
+			time.Sleep(80 * time.Second)
+			for range 8 {
+				time.Sleep(check.Interval)
+				seen := p.Evidence(target.ID)
+				if seen.Redirect != wantRedirect || seen.SawHTTPS != (wantRedirect == "") || seen.Unexamined == "" {
+					t.Errorf("%s: the evidence is %+v", page, seen)
+				}
+			}
+		}
+	})
+}
+
+func TestResponseTimeIsThatOfPort80(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newRedirectingProxies(t)
+		w.reply = redirectTo(workingPage)
+		p := New(Options{Network: w})
+		p.Set([]rota.Target{rota.NewTarget(mainProxy, plainCheck("www"))})
+		runProber(t, p)
+		time.Sleep(time.Minute)
+		w.change(func() {
+			w.reply = func(r *http.Request) string {
+				if r.TLS == nil {
+					return "301/1s"
+				}
+				return "200"
+			}
+		})
+		time.Sleep(2 * time.Minute)
+		if took := p.Report().Times[0].Duration(); took < 500*time.Millisecond {
+			t.Errorf("port 80 needs a second, but the response time is %v", took)
+		}
+	})
+}
+
+// Commands such as doctor and init probe only once, so they ask both ports.
 func TestRedirectToHTTPS(t *testing.T) {
 	const same, passes = "https://www.example.org/a?b", "up ok: status 301"
 	const fails = "down status: status 502 after the redirect to https"
 	credentials := rota.Check{Auth: rota.Auth{Secret: "env:A"}, Header: []rota.Header{{Name: "X-Api-Key", Value: "hush-hush"}}}
 	for name, c := range map[string]struct {
 		location string
-		status   int
+		page     string
 		check    rota.Check
 		want     string
-		dials    int32
+		dials    int
 		sawHTTPS bool
 	}{
-		"a page":           {location: same, status: 200, want: passes, dials: 1, sawHTTPS: true},
-		"502":              {location: same, status: 502, want: fails, dials: 1},
-		"504":              {location: same, status: 504, want: strings.Replace(fails, "502", "504", 1), dials: 1},
-		"a rate limit":     {location: same, status: 503, want: passes, dials: 1},
-		"another error":    {location: same, status: 500, want: passes, dials: 1},
-		"no permission":    {location: same, status: 403, want: passes, dials: 1},
-		"credentials":      {location: same, status: 502, check: credentials, want: fails, dials: 1},
-		"another spelling": {location: "https://WWW.example.org:443/a?b", status: 502, want: fails, dials: 1},
-		"another name":     {location: "https://example.org/a?b", status: 502, want: passes},
-		"another port":     {location: "https://www.example.org:8443/a?b", status: 502, want: passes},
-		"not from port 80": {location: same, status: 502, check: rota.Check{Port: 8080}, want: passes},
-		"with status":      {location: same, status: 502, check: rota.Check{Status: []rota.StatusRange{{From: 301, To: 301}}}, want: passes},
+		"a page":           {location: same, page: "200", want: passes, dials: 1, sawHTTPS: true},
+		"502":              {location: same, page: "502", want: fails, dials: 1},
+		"504":              {location: same, page: "504", want: strings.Replace(fails, "502", "504", 1), dials: 1},
+		"a rate limit":     {location: same, page: "503", want: passes, dials: 1},
+		"another error":    {location: same, page: "500", want: passes, dials: 1},
+		"no permission":    {location: same, page: "403", want: passes, dials: 1},
+		"silence":          {location: same, page: "silent", want: passes, dials: 1},
+		"a firewall":       {location: same, page: "drop", want: passes, dials: 1},
+		"credentials":      {location: same, page: "502", check: credentials, want: fails, dials: 1},
+		"another spelling": {location: "https://WWW.example.org:443/a?b", page: "502", want: fails, dials: 1},
+		"another path":     {location: "https://www.example.org/c", page: "502", want: fails, dials: 1},
+		"another name":     {location: "https://example.org/a?b", page: "502", want: passes},
+		"another port":     {location: "https://www.example.org:8443/a?b", page: "502", want: passes},
+		"not from port 80": {location: same, page: "502", check: rota.Check{Port: 8080}, want: passes},
+		"with status":      {location: same, page: "502", check: rota.Check{Status: []rota.StatusRange{{From: 301, To: 301}}}, want: passes},
 		"with follow": {
-			location: same, status: 502, check: rota.Check{Follow: true},
+			location: same, page: "502", check: rota.Check{Follow: true},
 			want: "down redirect: redirect off the endpoint (port): " + same,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			proxy := newRedirectingProxy(t, c.location, func(w http.ResponseWriter, r *http.Request) {
-				if r.Host != "www.example.org" || r.TLS.ServerName != r.Host || r.RequestURI != "/a?b" {
-					t.Errorf("a request for %s%s with SNI %s", r.Host, r.RequestURI, r.TLS.ServerName)
+			synctest.Test(t, func(t *testing.T) {
+				w, dials := newRedirectingProxies(t), 0
+				w.location = c.location
+				w.onDial = func(to netip.AddrPort) string {
+					if to.Port() != 443 {
+						return ""
+					}
+					dials++
+					return c.page
 				}
-				if r.Header.Get("Authorization")+r.Header.Get("X-Api-Key") != "" {
-					t.Errorf("credentials were sent: %v", r.Header)
+				w.reply = redirectTo(func(r *http.Request) string {
+					if r.Host != "www.example.org" || r.TLS.ServerName != r.Host || r.RequestURI != "/a?b" {
+						t.Errorf("a request for %s%s with SNI %s", r.Host, r.RequestURI, r.TLS.ServerName)
+					}
+					if r.Header.Get("Authorization")+r.Header.Get("X-Api-Key") != "" {
+						t.Errorf("credentials were sent: %v", r.Header)
+					}
+					return c.page
+				})
+				check := c.check
+				check.Kind, check.Host, check.Port, check.Path = rota.KindHTTP, "www.example.org", cmp.Or(check.Port, 80), "/a?b"
+				secret := func(rota.SecretSource) ([]byte, error) { return []byte("opensesame"), nil }
+				trace := New(Options{Network: w, Secret: secret}).Once(t.Context(), rota.NewTarget(mainProxy, check))
+				if got := verdict(trace); got != c.want || dials != c.dials {
+					t.Errorf("got %s with %d connections to port 443, want %s with %d", got, dials, c.want, c.dials)
 				}
-				w.WriteHeader(c.status)
+				seen := trace.Evidence()
+				if isBlind := c.want == passes && !c.sawHTTPS; seen.SawHTTPS != c.sawHTTPS || (seen.Redirect != "") != isBlind {
+					t.Errorf("the evidence is %+v", seen)
+				}
 			})
-			trace := proxy.probe(t, c.check, false)
-			if got := verdict(*trace); got != c.want || proxy.httpsDials.Load() != c.dials {
-				t.Errorf("got %s with %d connections to port 443, want %s with %d", got, proxy.httpsDials.Load(), c.want, c.dials)
-			}
-			seen := trace.Evidence()
-			if isBlind := c.want == passes && !c.sawHTTPS; seen.SawHTTPS != c.sawHTTPS || (seen.Redirect != "") != isBlind {
-				t.Errorf("the evidence is %+v", seen)
-			}
 		})
-	}
-}
-
-// The further requests must not use up a rate limit that a configured check needs.
-func TestRateLimitPausesTheHTTPSPage(t *testing.T) {
-	for _, refusal := range []int32{403, 503} {
-		t.Run(strconv.Itoa(int(refusal)), func(t *testing.T) { testRateLimitPause(t, refusal) })
-	}
-}
-
-func testRateLimitPause(t *testing.T, refusal int32) {
-	var status atomic.Int32
-	proxy := newRedirectingProxy(t, "https://www.example.org/", func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(int(status.Load()))
-	})
-	p, addr := New(Options{Network: proxy}), netip.MustParseAddr("192.0.2.1")
-	plain := rota.Check{Kind: rota.KindHTTP, Port: 80}
-	secure := rota.Check{Kind: rota.KindHTTPS, Port: 443, Verify: rota.VerifyNone}
-	expects403 := secure
-	expects403.Status = []rota.StatusRange{{From: 403, To: 403}}
-	for _, step := range []struct {
-		what         string
-		check        rota.Check
-		status       int32
-		hasBadStatus bool
-		want         rota.Status
-	}{
-		{"only the further request is refused", plain, refusal, false, rota.Up},
-		{"a configured check expects 403", expects403, 403, false, rota.Up},
-		{"a configured check gets another error", secure, 500, false, rota.Down},
-		{"these are no reason to pause", plain, 502, false, rota.Down},
-		{"a configured check is limited", secure, refusal, false, rota.Down},
-		{"the request pauses", plain, 502, false, rota.Up},
-		{"a failing target keeps asking", plain, 502, true, rota.Down},
-	} {
-		status.Store(step.status)
-		step.check.Host, step.check.Timeout = "www.example.org", patient
-		j := job{addr: addr, plan: newCheckPlan(step.check), hasBadStatus: step.hasBadStatus}
-		if trace := p.runJob(t.Context(), j, nil, nil, new(run)); trace.Observation.Status != step.want {
-			t.Errorf("%s: got %s, want %v", step.what, verdict(*trace), step.want)
-		}
-	}
-	if p.limited.has(addr, time.Now().Add(limitedFor+time.Second)) || p.limited.has(addr.Next(), time.Now()) {
-		t.Error("the pause does not end, or covers another address")
-	}
-}
-
-func TestSilentHTTPSDelaysNoVote(t *testing.T) {
-	began := time.Now()
-	trace := newRedirectingProxy(t, "https://www.example.org/", nil).probe(t, rota.Check{}, true)
-	if got := verdict(*trace); got != "up ok: status 301" || time.Since(began) >= patient {
-		t.Errorf("got %s after %v", got, time.Since(began))
-	}
-	for _, c := range []struct {
-		vote       rota.Opinion
-		fast, want bool
-	}{
-		{rota.Opinion{}, false, true},
-		{rota.Opinion{Status: rota.Down, Class: rota.ClassRefused}, false, true},
-		{rota.Opinion{Status: rota.Up, Class: rota.ClassOK}, true, true},
-		{rota.Opinion{Status: rota.Up, Class: rota.ClassOK}, false, false},
-		{rota.Opinion{Status: rota.Up, Class: rota.ClassStatus}, true, false},
-		{rota.Opinion{Status: rota.Down, Class: rota.ClassStatus}, false, false},
-	} {
-		var e entry
-		e.opinion, e.fast = &c.vote, c.fast
-		if e.isHurried() != c.want {
-			t.Errorf("%+v: hurried is %v", c, e.isHurried())
-		}
 	}
 }

@@ -88,9 +88,7 @@ type job struct {
 	state *probeState
 
 	measures rota.RuleSet
-	hurried  bool // see entry.isHurried
-
-	hasBadStatus bool // the target is failing because of an HTTP status
+	page     pageState
 }
 
 // canRunInLoop reports whether the probe can run in the event loop. Looking up an interface or reading a file would

@@ -134,9 +134,13 @@ func (l *evidenceList) observe(e *entry, t *Trace, targets int) (changed bool) {
 	}
 	details := oldDetails
 	details.httpStatus = t.httpStatus
-	if t.Observation.Status == rota.Up {
-		details.redirect, details.unexamined = newRedirectTemplate(t.redirect, e.plan.host), t.unexamined
-		details.sawHTTPS = t.sawHTTPS
+	passed := t.Observation.Status == rota.Up
+	pageKnowsMore := details.sawHTTPS && t.redirectsToPage && t.page == pageNotAsked
+	if passed && !pageKnowsMore {
+		details.redirect, details.sawHTTPS = newRedirectTemplate(t.redirect, e.plan.host), t.sawHTTPS
+	}
+	if passed && t.page.askedPort80() {
+		details.unexamined = t.unexamined
 	}
 	switch c := t.certificate; {
 	case c == readiness.Certificate{}:

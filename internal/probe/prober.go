@@ -76,7 +76,6 @@ type Prober struct {
 	running    atomic.Bool
 	chains     chainCache
 	interfaces interfaceCache
-	limited    limitedAddresses
 
 	evidenceChanges atomic.Uint64
 

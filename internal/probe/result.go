@@ -30,9 +30,10 @@ type finding struct {
 
 	httpStatus int    // of down: readiness.Probe.HTTPStatus
 	redirect   string // of up: readiness.Probe.Redirect
-	httpsPath  string // of up: the page that judgeHTTPSPage still has to request
 	sawHTTPS   bool   // of up: readiness.Probe.SawHTTPS
 	unexamined string // of up: readiness.Probe.Unexamined; see withUnexamined
+
+	redirectsToPage bool // of up: see run.redirectsToPage
 }
 
 // withUnexamined adds to a success which part of the check could not be applied, and what helps. The probe stays a

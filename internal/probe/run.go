@@ -22,8 +22,7 @@ type run struct {
 	ping            *pinger
 	loop            loopIO // nil: the probe runs on a goroutine
 	afterDisconnect bool   // the target has closed the watched connection; if this probe fails, the target is down at once
-	hurried         bool   // see entry.isHurried
-	hasBadStatus    bool   // as in job
+	page            pageState
 	trace           *Trace
 	measures        rota.RuleSet
 	state           *probeState   // nil: nothing is kept for the next probe
@@ -61,6 +60,17 @@ func (r *run) now() time.Time {
 	return time.Now()
 }
 
+// limitStep returns a context that ends after limit, or with the probe's context ctx if that ends sooner. In the event
+// loop both are the same context, so the caller must call end before it uses ctx again.
+func (r *run) limitStep(ctx context.Context, limit time.Duration) (_ context.Context, end func()) {
+	if r.loop == nil {
+		return context.WithTimeout(ctx, limit)
+	}
+	deadline, _ := ctx.Deadline()
+	remaining := func() time.Duration { return deadline.Sub(r.now()) }
+	return r.loop.withTimeout(min(limit, remaining())), func() { r.loop.withTimeout(remaining()) }
+}
+
 // begin starts a step of the trace; the returned function ends it. Without that call the step is not in the trace.
 func (r *run) begin(name string) func(note string) {
 	start := r.now()
@@ -77,7 +87,7 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 	plan := j.plan
 	t := traces.Get().(*Trace)
 	*r = run{p: p, plan: plan, addr: dialable(j.addr), parent: parent, ping: ping, loop: loop, trace: t, state: j.state, measures: j.measures, secrets: plan.secrets}
-	r.hurried, r.hasBadStatus = j.hurried, j.hasBadStatus
+	r.page = j.page
 	*t = Trace{Target: j.id, Kind: plan.check.Kind, Address: j.addr, Port: plan.check.Port, Started: r.now(), Steps: t.Steps[:0]}
 	var f finding
 	switch err := neverProbed(r.addr); {
@@ -94,9 +104,6 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 		f = r.runCheck(ctx)
 		cancel()
 	}
-	if f.mayBeLimited() && plan.check.Port == defaultPort(true) {
-		p.limited.add(r.addr, r.now())
-	}
 	f = plan.excuseSilence(f)
 	f.sure = f.sure || f.status == rota.Down && r.afterDisconnect
 	end := r.answered
@@ -112,7 +119,7 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 	}
 	t.onlyThisCheck, t.limitStatus = f.onlyThisCheck, f.limitStatus
 	t.httpStatus, t.redirect, t.unexamined = f.httpStatus, f.redirect, f.unexamined
-	t.sawHTTPS = f.sawHTTPS
+	t.sawHTTPS, t.redirectsToPage = f.sawHTTPS, f.redirectsToPage
 	if f.noRoute {
 		t.noRouteFrom = new(r.from)
 	}

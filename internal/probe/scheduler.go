@@ -68,6 +68,7 @@ type scheduler struct {
 	doubts            doubts
 	joint             jointVotes
 	shared            sharedFailures
+	limited           limitedAddresses
 	pacer             pacer
 	routes4, routes6  familyRoutes
 	changedOpinions   []*rota.Opinion // with a new status, not yet logged
@@ -221,7 +222,7 @@ func (s *scheduler) start(ctx context.Context, e *entry) {
 	}
 	s.launch(ctx, e, job{
 		id: e.id(), addr: s.list.addresses.at(int(e.place)), plan: e.plan, state: e.state,
-		measures: s.measured[e.id()].rules, hurried: e.isHurried(), hasBadStatus: e.opinion.Class == rota.ClassStatus,
+		measures: s.measured[e.id()].rules, page: s.pageStateForProbe(e),
 	})
 	if s.probesAtOnce(e) > 1 {
 		s.planOverlap(ctx, e)
@@ -367,7 +368,9 @@ func (s *scheduler) launchOverlapping(ctx context.Context, e *entry) {
 	more := &entry{target: e}
 	e.overlap.running = append(e.overlap.running, more)
 	s.p.stats.started(e.plan.check.Kind, 0)
-	s.launch(ctx, more, job{id: e.id(), addr: s.list.addresses.at(int(e.place)), plan: e.plan}) // the first probe has the probeState
+	s.launch(ctx, more, job{ // the first probe has the probeState
+		id: e.id(), addr: s.list.addresses.at(int(e.place)), plan: e.plan, page: s.pageStateForProbe(e),
+	})
 }
 
 func (s *scheduler) probesAtOnce(e *entry) int {

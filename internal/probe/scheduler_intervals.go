@@ -181,12 +181,15 @@ func (p phase) offset(interval time.Duration) int64 {
 	return int64(float64(p>>8) / phaseSteps * float64(interval))
 }
 
+// sharing returns how many targets of the address have the same interval, with this target; at most maxSharing.
+func (p phase) sharing() int64 { return int64(p & maxSharing) }
+
 // alone reports whether no other target of the address has the same interval.
-func (p phase) alone() bool { return p&maxSharing == 1 }
+func (p phase) alone() bool { return p.sharing() == 1 }
 
 // spacing returns the time from the target's slot to that of the next target of its address, or 0 if there are too many to count.
 func (p phase) spacing(interval time.Duration) int64 {
-	if sharing := int64(p & maxSharing); sharing < maxSharing {
+	if sharing := p.sharing(); sharing < maxSharing {
 		return int64(interval) / sharing
 	}
 	return 0

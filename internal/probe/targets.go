@@ -318,6 +318,8 @@ type entryState struct {
 	sharedFailure bool // down because of other targets, and without a result of its own since then
 
 	missingFailures uint8 // after a shared failure: how many more of its own probes must fail to reach fall
+
+	page pageState // of the https page to which port 80 redirects
 }
 
 // maxCount is the highest count of failures or successes that fits an entry.
@@ -335,6 +337,7 @@ func (e *entry) reset(t rota.Target, plan *checkPlan) {
 	e.lastUp, e.visibility, e.took, e.timedOut = 0, neverSeen, 0, false
 	e.early = true
 	e.sharedFailure, e.missingFailures = false, 0
+	e.page = pageState{}
 }
 
 // reasonNotProbed is the reason of an opinion before the first probe.

@@ -41,6 +41,10 @@ type Trace struct {
 	limitStatus   int     // of the finding
 	noRouteFrom   *origin // nil, unless the finding has noRoute
 
+	// See check_http_redirect.go.
+	page            pageResult
+	redirectsToPage bool // of the finding
+
 	loads []rota.Measurement
 
 	// See Evidence.

@@ -24,9 +24,10 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 		t.Observation = o
 	}
 	ignored = ignored || s.doubts.refutes(e, began)
-	refused := false
+	refused, awaitsPage := false, false
 	if !ignored && !e.removed && !e.restarted {
 		o, refused = s.applyRateLimit(e, t, s.applyLostRoute(e, t, o), f.e != e)
+		o, awaitsPage = s.applyRedirect(e, t, o)
 		t.Observation = o
 	}
 	s.p.stats.ended(t.Kind, o)
@@ -66,12 +67,15 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 			s.p.visibility.observe(e, c.offset(o.At), o)
 			s.observePort(e, t, was)
 		}
-		if o.Status == rota.Up {
+		passedConfiguredRequest := (o.Status == rota.Up || awaitsPage) && t.page == pageNotAsked
+		if passedConfiguredRequest {
 			before := e.took.rounded()
 			e.took = e.took.next(o.Took)
 			s.timesOutdated = s.timesOutdated || e.took.rounded() != before
 		}
-		s.observeJointly(e, was, is, began, now)
+		if !awaitsPage { // else the alternatives of e would stop waiting for its vote
+			s.observeJointly(e, was, is, began, now)
+		}
 		s.observeDoubted(e, began, is)
 		s.updateOpinion(e, was, is)
 		if e.inFlight {
@@ -80,6 +84,9 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 		at := s.nextDue(e, is, began, now)
 		if refused {
 			at = s.afterRefusal(e, is, began, now)
+		} else if awaitsPage && !e.onlyRegular() {
+			s.pacer.setFast(e, true)
+			at = s.pageDue(e, began, now)
 		} else if (ignored || o.Class == rota.ClassResource) && s.needsFirstOpinion(e) {
 			s.pacer.setFast(e, true)
 			at = min(at, now+int64(s.pacer.fastInterval(e.plan.check.Timing)))

@@ -273,6 +273,7 @@ func (s *scheduler) failByProof(e *entry, proof *patience.FailedConnects, repeat
 	}, e.plan.check.Timing)
 	e.setStreak(c, is)
 	s.p.evidenceChanges.Add(1)
+	e.page = e.page.afterPort80(rota.Down)
 	e.sharedFailure = was.Failures == 0
 	if !repeated {
 		e.missingFailures = uint8(min(e.plan.check.Fall-was.Failures, math.MaxUint8))

@@ -140,7 +140,7 @@ const (
 	reachesRedirect          // which a proxy may send while the application is dead
 	reachesPort              // which a proxy may hold open, but the application may also listen there itself
 	reachesOwnRedirect       // or a login page; applications send both, but so do some proxies
-	reachesHTTPSPage         // behind a redirect, where only 502 and 504 fail the check
+	reachesHTTPSPage         // behind a redirect, where only 502, 504 and a hung page fail the check
 	reachUnknown             // no probe has succeeded
 	reachesApplication
 )
@@ -228,8 +228,8 @@ func (e *endpoint) blindness() Finding {
 		return notTried(rota.ConditionCheck, "", "the check sees only a login page, and rota cannot tell whether "+
 			"the application or a proxy serves that page")
 	case reach == reachesHTTPSPage, reach == reachesOwnRedirect && best.probe.SawHTTPS:
-		return notTried(rota.ConditionCheck, "", "behind the redirect to https, only status 502 or 504 fails the check, "+
-			"and rota cannot tell whether the proxy sends one of these while the application is down")
+		return notTried(rota.ConditionCheck, "", "behind the redirect to https, only a hung page or status 502 or 504 "+
+			"fails the check, and rota cannot tell whether the proxy sends such a status while the application is down")
 	case reach == reachesOwnRedirect:
 		return notTried(rota.ConditionCheck, "", "the check sees only a redirect to another path, and rota cannot tell "+
 			"whether the application or a proxy sends it; with `follow: same`, the check would ask for that page")
