@@ -215,11 +215,6 @@ func (m *Membership) Promote(ctx context.Context, id string) error {
 		if behind := last - min(last, m.consensus.transport.contact(s.ID).lastIndex); behind > maxTrailing {
 			return nil, fmt.Errorf("%w: %s lacks %d entries of the log", ErrBehind, m.fsm.member(s).Label(), behind)
 		}
-		if m.net.BeforePromotion != nil {
-			if err := m.net.BeforePromotion(ctx); err != nil {
-				return nil, err
-			}
-		}
 		return r.AddVoter(s.ID, s.Address, expectedIndex(ctx), enqueueTimeout), nil
 	})
 }

@@ -61,9 +61,6 @@ type Network struct {
 	// fitnessTimeout. Nil: every node is fit.
 	CheckFitness func(ctx context.Context, m Member) error
 
-	// BeforePromotion is called on the leader before a node gets a vote. After an error it gets none. May be nil.
-	BeforePromotion func(context.Context) error
-
 	// Clock asks a node for its Node.Clock. A node whose clock is far from those of a majority does not lead while
 	// others can. Nil: clocks are not compared.
 	Clock func(ctx context.Context, m Member) (time.Time, error)

@@ -47,8 +47,8 @@ func TestBetterLeaderTakesOver(t *testing.T) {
 				return cutOffBackend{server, func() bool { return p.Name == "dead" || cutOff[m.Index].Load() }}, nil
 			}
 		}
-		c.Begin(3, func(int) string { // Without keep, the third node would wait for its vote until the dead DNS is written.
-			return `publish: {one: {type: rfc2136, servers: 192.0.2.53, zone: example.test}, dead: {type: rfc2136, servers: 192.0.2.54, zone: example.test, without_leader: keep}}
+		c.Begin(3, func(int) string {
+			return `publish: {one: {type: rfc2136, servers: 192.0.2.53, zone: example.test}, dead: {type: rfc2136, servers: 192.0.2.54, zone: example.test}}
 services: {www.example.test: {endpoints: [192.0.2.1], publish: one}, w2.example.test: {endpoints: [192.0.2.1], publish: dead}}
 `
 		})

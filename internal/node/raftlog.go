@@ -64,7 +64,6 @@ func openOwnLog(n *Node, cfg *config.Config, s storage) (_ *ownLog, err error) {
 			return nil, err
 		}
 		o.Network = n.environment.Nodes(own.net)
-		o.Network.BeforePromotion = func(ctx context.Context) error { return own.pairing.withdrawPermit(ctx) }
 		o.Network.CheckFitness = func(ctx context.Context, m cluster.Member) error { return own.handover.checkBetterLeader(ctx, m) }
 	}
 	if own.raft, err = cluster.Open(o); err != nil {

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -26,13 +25,8 @@ import (
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-const (
-	withdrawWithin = 8 * time.Second // how long a promotion waits for the fences
-	withdrawnFor   = time.Minute     // after this time a promotion has succeeded or failed
-
-	// firstReadWithin is how soon a node with a working line has read the DNS after it has lost the other node.
-	firstReadWithin = 2 * electedWithin
-)
+// firstReadWithin is how soon a node with a working line has read the DNS after it has lost the other node.
+const firstReadWithin = 2 * electedWithin
 
 // pairing is for publishers with without_leader: failover. It says when one of two voters writes alone, and when a leader does again.
 type pairing struct {
@@ -45,8 +39,7 @@ type pairing struct {
 	contact          func() rota.Contact
 	started          time.Time
 
-	settled        atomic.Bool               // this node leads, and neither of the two decides alone
-	withdrawnUntil atomic.Pointer[time.Time] // the leader gives no permit, because a third node is about to vote
+	settled atomic.Bool // this node leads, and neither of the two decides alone
 }
 
 // optionsOf returns publish.Options.Pair.
@@ -55,7 +48,7 @@ func (p *pairing) optionsOf(c config.Publisher) *publish.Pair {
 		return nil
 	}
 	return &publish.Pair{
-		Node: shortHash(p.raft.Status().NodeID), ReadGap: c.AloneReadGap, Permit: p.permit, Withdraws: p.withdraws, Findings: p.findings,
+		Node: shortHash(p.raft.Status().NodeID), ReadGap: c.AloneReadGap, Permit: p.permit, Findings: p.findings,
 		FailedOver: p.local.hold,
 		Unsettled:  func() bool { return !p.settled.Load() && p.applies() },
 	}
@@ -86,14 +79,9 @@ func (p *pairing) applies() bool {
 	return ok
 }
 
-func (p *pairing) withdraws() bool {
-	until := p.withdrawnUntil.Load()
-	return until != nil && time.Now().Before(*until)
-}
-
 func (p *pairing) permit() provider.Permit {
 	self, other, ok := p.voters()
-	if !ok || p.withdraws() {
+	if !ok {
 		return provider.Permit{}
 	}
 	return provider.Permit{Voters: shortHash(min(self, other), max(self, other)), Config: p.raft.State().Revision().Index()}
@@ -193,27 +181,4 @@ func (p *pairing) otherMayHaveCopy(ctx context.Context) (has bool) {
 
 func (p *pairing) serveHasCopy(context.Context, link.Identity, struct{}) (bool, error) {
 	return p.local.resuming.Load() || p.local.current.Load().decidesAlone(), nil
-}
-
-// withdrawPermit takes the permit out of all fences before a third node gets a vote. The second voter may never hear of the third, and would then
-// write beside a working leader.
-func (p *pairing) withdrawPermit(ctx context.Context) error {
-	if !p.applies() {
-		return nil
-	}
-	p.withdrawnUntil.Store(new(time.Now().Add(withdrawnFor)))
-	p.decisionsChanged.Fire()
-	ctx, cancel := context.WithTimeout(ctx, withdrawWithin)
-	defer cancel()
-	for {
-		all := p.current.Load().publishers
-		i := slices.IndexFunc(all, (*publish.Publisher).MayHavePermit)
-		if i < 0 {
-			return nil
-		}
-		if clock.Pause(ctx, 100*time.Millisecond, nil) != nil {
-			return fmt.Errorf("%w: publisher %s must write to its zones before a third node votes, so that the first two no longer write alone; "+
-				"if it fails, see `rota status`", cluster.ErrBehind, all[i].Name())
-		}
-	}
 }

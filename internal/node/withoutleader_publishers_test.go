@@ -70,16 +70,24 @@ func TestPairKeepsItsWaitsInAReload(t *testing.T) {
 	})
 }
 
+// A frozen leader writes nothing, so the permit of the first two voters ends only with the freeze.
 func TestThirdNodeVotesInAFreeze(t *testing.T) {
-	for name, freeze := range map[string]func(*nodetest.Node) error{
-		"of the cluster": func(m *nodetest.Node) error {
-			return m.Request("POST freeze", api.FreezeRequest{Reason: "a test"}, nil)
+	for name, c := range map[string]struct{ freeze, thaw func(*nodetest.Node) error }{
+		"of the cluster": {
+			func(m *nodetest.Node) error {
+				return m.Request("POST freeze", api.FreezeRequest{Reason: "a test"}, nil)
+			},
+			func(m *nodetest.Node) error { return m.Request("DELETE freeze", nil, nil) },
 		},
-		"of the leader": func(m *nodetest.Node) error { return WriteFreeze(m.Dir, NodeFreeze{Here: true}) },
+		"of the leader": {
+			func(m *nodetest.Node) error { return WriteFreeze(m.Dir, NodeFreeze{Here: true}) },
+			func(m *nodetest.Node) error { return RemoveFreeze(m.Dir) },
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-				p.Must(freeze(p.Leader()))
+				frozen := p.Leader()
+				p.Must(c.freeze(frozen))
 				time.Sleep(2 * freezeEvery)
 				p.SetStatus(rota.Down, nodetest.MainSite)
 				time.Sleep(nodetest.PairFailover)
@@ -87,7 +95,10 @@ func TestThirdNodeVotesInAFreeze(t *testing.T) {
 				third.Join()
 				third.Start()
 				p.Await("c votes", func() bool { return third.Status().Voter })
-				if p.Keeps(nodetest.PairIsWell, 0); p.Fence().Permit != (provider.Permit{}) {
+				p.Keeps(nodetest.PairIsWell, 0)
+				p.Must(c.thaw(frozen))
+				p.Gets("both=2 main=2 db=2", nodetest.PairFailover)
+				if p.Fence().Permit != (provider.Permit{}) {
 					p.T.Errorf("the fence of three voters is %v", p.Fence())
 				}
 			})
@@ -217,7 +228,7 @@ func faultRound(p *nodetest.Pair, r *rand.Rand) {
 		f.do()
 		time.Sleep(time.Duration(r.IntN(25_000)) * time.Millisecond)
 	}
-	// During a promotion the fence permits nothing, so only the writes are judged.
+	// Right after a promotion, one of three voters may not know of it yet, so only the writes are judged.
 	if left := fmt.Sprintf("both=%d main=%[1]d ", 2-i); dead && len(p.Nodes) == 2 {
 		settlesOn(p, left, limit)
 		// Behind a lost uplink the application has still worked, and its own node needs the time for a probe to learn otherwise.

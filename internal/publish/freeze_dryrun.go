@@ -28,20 +28,16 @@ func (o *Options) writeStop(zone rota.Name) *provider.Reason {
 }
 
 // finishWithoutWriting ends an attempt during a freeze or a dry run, and reports the changes that remain unwritten.
-// A frozen leader still maintains the fence, because the fence does not affect clients.
+// A frozen leader still answers questions in the fence, because the fence does not affect clients.
 func (z *zone) finishWithoutWriting(
 	ctx context.Context, d desire, have provider.Reading, plan ZonePlan, stopped *provider.Reason,
-) (whole *provider.Reason, err error) {
-	whole, err = z.withdrawWhileFrozen(ctx, have.Sets)
-	if whole != nil || err != nil {
-		return whole, err
-	}
+) *provider.Reason {
 	// Another installation may have asked in the fence whether the owner of the zone is still running.
 	z.answerQuestion(ctx, have.Sets)
 	if _, conflict := d.fenceOwner(z.name, &z.o, have.Sets, z.imported); conflict != nil {
-		return conflict, nil
+		return conflict
 	}
-	return withUnwritten(stopped, plan.Changes), nil
+	return withUnwritten(stopped, plan.Changes)
 }
 
 // maxShownChanges is how many changes a reason lists. The status has all of them.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,16 +13,14 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-// Pair lets each of two voters write while they have no leader. Findings and FailedOver are for RunAlone, Withdraws
-// and Unsettled are for Run.
+// Pair lets each of two voters write while they have no leader. Findings and FailedOver are for RunAlone, and
+// Unsettled is for Run.
 type Pair struct {
 	Node    string        // tells this node from the other one in fences
 	ReadGap time.Duration // as settings.PublisherKind.AloneReadGap
 
 	// Permit returns what this node would write into the fence as the leader. It is zero unless it is one of exactly two voters.
 	Permit func() provider.Permit
-	// Withdraws reports to a leader that a third node is about to vote. Permit is then zero.
-	Withdraws func() bool
 	// Findings returns false unless this node decides alone, and nothing can be committed.
 	Findings func() (Findings, bool)
 	// FailedOver is told of new failovers under an old hold. Findings has them when the call returns.
@@ -51,25 +48,6 @@ func (p *Publisher) RunAlone(ctx context.Context, period *AlonePeriod) error {
 // as after a reload. The zero value is ready.
 type AlonePeriod struct {
 	zones sync.Map // the last *zone, by the names of publisher and zone
-}
-
-// MayHavePermit reports whether the fence of some zone may still let two voters write alone. Only a leader can tell that none does.
-func (p *Publisher) MayHavePermit() bool {
-	if p.o.Pair == nil {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	open := !p.leading || p.alone != nil || p.byZone == nil || len(p.zones) < len(p.byZone.zones) || slices.ContainsFunc(p.byZone.lost, func(n rota.Name) bool {
-		return p.zoneless[n] == nil || p.zoneless[n].Transient
-	})
-	for _, z := range p.zones {
-		foreign := slices.ContainsFunc(z.Status().Reasons, func(r *provider.Reason) bool {
-			return r.Name == "" && (r.Code == provider.CodeConflict || r.Code == provider.CodeReleased)
-		})
-		open = open || !z.withoutPermit.Load() && !foreign && len(z.newestDesire().wants) > 0
-	}
-	return open
 }
 
 // aloneZone is the part of a zone that only a node without a leader has.
@@ -274,32 +252,11 @@ func (z *zone) nextFence() provider.Fence {
 	return next
 }
 
-// renewPermit writes the leader's permit into the fence, unless a write of the round has done so.
+// renewPermit writes the leader's permit into the fence, unless a write of the round has done so. Once a third node
+// votes, the permit is zero, which shuts out a second voter that has never heard of the third.
 func (z *zone) renewPermit(ctx context.Context) (whole *provider.Reason, err error) {
-	if z.fence.Permit != z.permit {
-		whole, err = z.moveFence(ctx)
-	}
-	z.withoutPermit.Store(z.fence.Permit == provider.Permit{} && !z.inDoubt)
-	return whole, err
-}
-
-// withdrawWhileFrozen takes the permit out of the fence for a leader that writes no records. Clients notice nothing of that, and the cluster may need
-// its third voter. After a write it returns ErrChanged, so that the next attempt reads the result.
-func (z *zone) withdrawWhileFrozen(ctx context.Context, sets []rota.RRset) (*provider.Reason, error) {
-	f, conflict := fenceOfZone(z.name, &z.o, nil, sets)
-	if z.o.Pair == nil || !z.o.Pair.Withdraws() || conflict != nil {
+	if z.fence.Permit == z.permit {
 		return nil, nil
 	}
-	if f.Permit == (provider.Permit{}) && (!z.inDoubt || f.Owner == "") {
-		z.withoutPermit.Store(true)
-		return nil, nil
-	}
-	f.Permit = provider.Permit{}
-	switch err := z.writeOnlyFence(ctx, sets, f.Next()); {
-	case err == nil:
-		z.inDoubt = false
-	case !errors.Is(err, provider.ErrChanged):
-		return z.reasonOf(err), nil
-	}
-	return nil, provider.ErrChanged
+	return z.moveFence(ctx)
 }

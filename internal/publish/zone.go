@@ -23,7 +23,6 @@ type zone struct {
 	newInstruction chan struct{} // signals that an operator has given an instruction
 	otherAnswer    chan struct{} // signals that a name server's answer differs from the last read
 	guardedZones   *atomic.Int64 // how many zones of the publisher are guarded; see foreignchanges.go
-	withoutPermit  atomic.Bool   // the fence is known not to permit writes without a leader
 	steps          loopSteps
 
 	mu sync.Mutex // protects sharedState

@@ -53,7 +53,6 @@ func (z *zone) attempt(ctx context.Context, d desire) (whole *provider.Reason, n
 	if z.alone != nil {
 		return z.attemptAlone(ctx, d, start)
 	}
-	z.withoutPermit.Store(false)
 	z.permit = z.o.Pair.permit()
 	if d.instructions.release != nil {
 		return z.release(ctx, d)
@@ -75,8 +74,7 @@ func (z *zone) attemptAsLeader(
 
 	plan := z.planAndLimit(d, have)
 	if !mayWrite {
-		whole, err = z.finishWithoutWriting(ctx, d, have, plan, stopped)
-		return whole, plan.Reasons, err
+		return z.finishWithoutWriting(ctx, d, have, plan, stopped), plan.Reasons, nil
 	}
 
 	whole, names, err = z.writePlanAndReadBack(ctx, d, plan, start)

@@ -10,7 +10,9 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 )
 
-func TestThirdVoterWaitsForTheFence(t *testing.T) {
+func permitsNothing(p *nodetest.Pair) bool { return p.Fence().Permit == provider.Permit{} }
+
+func TestThirdNodeVotesWhileTheDNSFails(t *testing.T) {
 	nodetest.InPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
 		dns := p.Servers["bind"]
 		dns.Set(func() { dns.Refuses[""] = syscall.ECONNREFUSED })
@@ -19,13 +21,27 @@ func TestThirdVoterWaitsForTheFence(t *testing.T) {
 			p.T.Error("c gets the advice for a second node")
 		}
 		third.Start()
-		if time.Sleep(70 * time.Second); third.Status().Voter {
-			p.T.Fatalf("c votes, and the fence is %v", p.Fence())
-		}
-		dns.ClearFaults()
 		p.Await("c votes", func() bool { return third.Status().Voter })
-		if f := p.Fence(); f.Permit != (provider.Permit{}) {
-			p.T.Errorf("the fence of three voters is %v", f)
+		p.PowerOff(p.A)
+		dns.ClearFaults()
+		p.Gets("both=2 main=2 db=2", time.Minute)
+		if !permitsNothing(p) {
+			p.T.Errorf("the fence of three voters is %v", p.Fence())
+		}
+	})
+}
+
+// The second voter may never hear of the third, so the permit must not wait for the next change of a record.
+func TestThirdVoterEndsThePermitAtOnce(t *testing.T) {
+	nodetest.InPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
+		if permitsNothing(p) {
+			p.T.Fatalf("the fence of two voters is %v", p.Fence())
+		}
+		third := p.Grow()
+		p.Await("c votes", func() bool { return third.Status().Voter })
+		time.Sleep(3 * time.Second)
+		if !permitsNothing(p) {
+			p.T.Errorf("the fence of three voters is %v", p.Fence())
 		}
 	})
 }
