@@ -52,7 +52,7 @@ func temporaryPatterns() []string {
 	patterns := []string{restoreFiles, FreezeFile + "-*.tmp", "." + probe.SeenFile + "*"}
 	stored := []string{
 		recorder.File, incidentsFile, toldFileName, localFileName, localCopyName, answersFile, locationsFile,
-		dnswatch.NameServersFileName, startGraceFile, zonekeys.KeysFile, zonekeys.RetiredFile,
+		dnswatch.NameServersFileName, startGraceFile, strictNamesFile, zonekeys.KeysFile, zonekeys.RetiredFile,
 	}
 	for _, name := range stored {
 		patterns = append(patterns, files.TemporaryPattern(name))

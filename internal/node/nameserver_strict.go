@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -33,6 +34,7 @@ const catchUpWithin = 2 * time.Minute
 // which failovers and failbacks it has missed. Once the node answers for a name, it does so until the process ends.
 type strictNames struct {
 	log     *slog.Logger
+	path    string // of strictNamesFile
 	states  *states
 	dns     *nameserver.Server // set before run
 	started time.Time
@@ -42,12 +44,15 @@ type strictNames struct {
 
 	mu       sync.Mutex         // guards the fields below, and the changes of doubts
 	caughtUp bool               // see ownLog.catchUpWithOrders
-	vouched  map[rota.Name]bool // by a person's command, or by a failover that this node has stored
+	vouched  map[rota.Name]bool // by a person's command, by a stored failover, or by strictNamesAtStop
 }
 
 // newStrictNames must be called after the decisions of the last process were read, and before this process decides.
-func newStrictNames(log *slog.Logger, s *states, isReplica bool) *strictNames {
-	k := &strictNames{log: log, states: s, started: time.Now(), vouched: map[rota.Name]bool{}}
+func newStrictNames(log *slog.Logger, dir string, s *states, isReplica bool) *strictNames {
+	k := &strictNames{
+		log: log, path: filepath.Join(dir, strictNamesFile), states: s,
+		started: time.Now(), vouched: map[rota.Name]bool{},
+	}
 	members := s.events.Status()
 	isOnlyVoter := members.Voter && members.Voters == 1
 	if isReplica || isOnlyVoter {
@@ -57,6 +62,9 @@ func newStrictNames(log *slog.Logger, s *states, isReplica bool) *strictNames {
 		st := s.decided()
 		stored, _ := s.local.decisions()
 		k.vouched = undeliveredFailovers(st, stored.Orders)
+		for _, name := range k.answeredBeforeRestart() {
+			k.vouched[name] = true
+		}
 	}
 	k.doubts.Store(k.remaining(new(nameserver.Doubts)))
 	return k
@@ -156,8 +164,18 @@ func (k *strictNames) withheld() (names []rota.Name) {
 	return names
 }
 
-// run ends the doubts as soon as it can, and then waits until ctx ends. catchUp is ownLog.catchUpWithOrders.
+// run returns when ctx ends. catchUp is ownLog.catchUpWithOrders.
 func (k *strictNames) run(ctx context.Context, catchUp func(context.Context) bool) error {
+	return lifecycle.RunDetached(ctx, func() {
+		k.forgetLastStop()
+		k.endDoubts(ctx, catchUp)
+		<-ctx.Done()
+		k.passOnAtStop()
+	})
+}
+
+// endDoubts returns when the name server withholds nothing any more, or ctx ends.
+func (k *strictNames) endDoubts(ctx context.Context, catchUp func(context.Context) bool) {
 	if names := k.withheld(); len(names) > 0 {
 		k.log.Info("names with failback: strict get SERVFAIL until this node has caught up with a leader", "names", len(names))
 	}
@@ -167,11 +185,9 @@ func (k *strictNames) run(ctx context.Context, catchUp func(context.Context) boo
 		k.update(func() { k.caughtUp = caughtUp })
 		k.noteOverdue()
 		if clock.Pause(ctx, localEvery, elected) != nil {
-			return nil
+			return
 		}
 	}
-	<-ctx.Done()
-	return nil
 }
 
 func (k *strictNames) noteOverdue() {

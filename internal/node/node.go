@@ -174,7 +174,7 @@ func (n *Node) open(built *build.Built, replica *state.Node) error {
 		if r != nil && !lifecycle.CaughtUp(n.mode) { // this node has just joined a cluster: its last answers are those of another one
 			r.interim.Stop()
 		}
-		n.strict = newStrictNames(n.log, &n.states, replica != nil)
+		n.strict = newStrictNames(n.log, n.dir, &n.states, replica != nil)
 		n.dns, err = openNameServer(cfg.DNS, n.zones.NodeID, n.states.answered, n.strict.doubts.Load(), keys, r, n.environment.Network, n.log)
 		if err != nil {
 			return err

@@ -177,6 +177,57 @@ func TestOnlyAnUndeliveredFailoverOutlastsARestart(t *testing.T) {
 	})
 }
 
+// stopFor stops a node in order, and starts it again after some time.
+func stopFor(m *nodetest.Node, downtime time.Duration) {
+	m.Cluster.T.Helper()
+	m.Cluster.Must(m.Terminate())
+	time.Sleep(downtime)
+	m.Start()
+}
+
+func TestShortRestartWithoutLeaderKeepsStrictNames(t *testing.T) {
+	nodetest.InModes(t, "two", withStrictNames, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		first := c.Nodes[0]
+		last.Kill()
+		time.Sleep(nodetest.UntilAlone)
+		for _, downtime := range []time.Duration{0, 14 * time.Second} {
+			stopFor(first, downtime)
+			first.WantAnswer("vault", nodetest.MainSite, 20*time.Second)
+			first.WantAnswer("ledger", nodetest.MainSite, 0)
+		}
+
+		stopFor(first, 16*time.Second)
+		wantWithheld(first, "vault", 0)
+		failBackHere(first, "ledger")
+		stopFor(first, 0) // passes on only the name that the node answers
+		first.WantAnswer("ledger", nodetest.MainSite, 0)
+		wantWithheld(first, "vault", 0)
+
+		restartNode(first) // the last stop in order is recent, but it was that of an earlier process
+		wantWithheld(first, "ledger", 0)
+	})
+}
+
+func TestNodeThatStopsWithALeaderPassesOnNoStrictName(t *testing.T) {
+	for role, find := range map[string]func(*nodetest.Cluster) *nodetest.Node{
+		"leader":   (*nodetest.Cluster).AwaitLeader,
+		"follower": (*nodetest.Cluster).AwaitFollower,
+	} {
+		t.Run(role, func(t *testing.T) {
+			nodetest.InModes(t, "two", withStrictNames, func(t *testing.T, c *nodetest.Cluster, _ *nodetest.Node) {
+				stopped := find(c)
+				other := stopped.Others()[0]
+				c.Must(stopped.Terminate())
+				time.Sleep(nodetest.UntilAlone)
+				failOverVaultHere(other)
+				other.Kill()
+				stopped.Start()
+				wantWithheld(stopped, "vault", 10*time.Second)
+			})
+		})
+	}
+}
+
 func TestFrozenNodeWithholdsOnlyAnOutdatedStrictName(t *testing.T) {
 	nodetest.InModes(t, "two", withStrictNames, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
 		first := c.Nodes[0]
