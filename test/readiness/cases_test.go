@@ -80,6 +80,18 @@ func TestInstallations(t *testing.T) {
 	nodeAt := func(text string) func(*readiness.Facts) {
 		return func(f *readiness.Facts) { f.Nodes[0].Addresses = addresses(text) }
 	}
+	// clusterAt runs a node at each address. Two nodes write alone.
+	clusterAt := func(each ...string) []func(*readiness.Facts) {
+		return edits(func(f *readiness.Facts) {
+			writes := f.Nodes[0].Writes
+			f.Election, f.Nodes, f.Publishers[0].WritesAlone = readiness.Raft, nil, true
+			for i, text := range each {
+				f.Nodes = append(f.Nodes, readiness.Node{Name: fmt.Sprint("n", i+1), Addresses: addresses(text), Writes: writes})
+			}
+		})
+	}
+	onBothServers := clusterAt("192.0.2.1", "192.0.2.2")
+	const reportAndProbe = "{address: 192.0.2.1, checks: [{type: agent}, {type: https}]}, {address: 192.0.2.2, priority: 2}"
 	primariesAt := func(each ...string) func(*readiness.Facts) {
 		return func(f *readiness.Facts) { f.Publishers[0].Primaries = servers(each...) }
 	}
@@ -169,6 +181,12 @@ func TestInstallations(t *testing.T) {
 		{name: "another host behind a redirect to https", check: "'http://{}/'", edits: behindHTTPS("https://example.org/"), want: "not_ready only_redirect"},
 		{name: "hosts that report", check: "{type: agent}", want: "ready"},
 		{name: "hosts that report seldom", check: "{type: agent, max_age: 1h}", want: "not_ready slow_check"},
+		{name: "hosts that report to a pair on them", check: "{type: agent}", edits: onBothServers, want: "not_ready no_check"},
+		{name: "hosts that report to a pair elsewhere", check: "{type: agent}", edits: clusterAt("203.0.113.1", "203.0.113.2"), want: "ready"},
+		{name: "hosts that report to a pair behind NAT", check: "{type: agent}", edits: clusterAt("10.0.0.1", "10.0.0.2"), want: "ready ?node"},
+		{name: "hosts that report to three nodes", check: "{type: agent}", edits: clusterAt("203.0.113.1", "192.0.2.1", "192.0.2.2"), want: "ready"},
+		{name: "a pair also probes the main server", endpoints: reportAndProbe, check: "{type: agent}", edits: onBothServers, want: "ready"},
+		{name: "a pair asks agents of HAProxy", check: "'agent-check://{}:1'", edits: onBothServers, want: "ready"},
 		{name: "an agent of HAProxy", check: "'agent-check://{}:1'", want: "ready"},
 		{name: "an agent that may be silent", check: "{type: agent-check, port: 1, on_error: unknown}", want: "not_ready no_check"},
 		{name: "a redirect to a longer name", edits: redirectsTo("https://www.example.org.test/"), want: "not_ready only_redirect"},

@@ -52,9 +52,16 @@ func (s *service) judgeUplinks() {
 }
 
 func (s *service) judgeNodesOn(m *machine) {
-	if o := s.obstacleWithout(m.nodes, nil); o.exists() {
+	addRisk := func(cause Cause, o obstacle) {
 		evidence := "rota runs on " + m.label + " (node " + listed(m.nodes.names()) + "), and if that server fails, " + o.effect
-		s.add(risk(NodeOnEndpoint, m.label, evidence, o.cure))
+		s.add(risk(cause, m.label, evidence, o.cure))
+	}
+	if o := s.obstacleWithout(m.nodes, nil); o.exists() {
+		addRisk(NodeOnEndpoint, o)
+		return
+	}
+	if o := s.unreceivedReports(m, m.nodes); o.exists() {
+		addRisk(NoCheck, o) // `rota test` calls this unnoticed, and the same word of accept_risks must cover both
 		return
 	}
 	var down nodeSet
@@ -65,7 +72,10 @@ func (s *service) judgeNodesOn(m *machine) {
 		}
 	}
 	silent := s.facts.SilentVantages
-	if o := s.obstacleWithout(lost, silent); o.exists() {
+	obstacleAfter := func(lost nodeSet) obstacle {
+		return cmp.Or(s.obstacleWithout(lost, silent), s.unreceivedReports(m, lost))
+	}
+	if o := obstacleAfter(lost); o.exists() {
 		subject := listed(slices.Compact(slices.Sorted(slices.Values(append(down.names(), silent...)))))
 		evidence := "rota gets no votes from " + subject + ", so if " + m.label + " fails, " + o.effect
 		s.add(defect(NodesDown, subject, evidence,
@@ -73,7 +83,7 @@ func (s *service) judgeNodesOn(m *machine) {
 		return
 	}
 	for i := range s.facts.Nodes {
-		if n := &s.facts.Nodes[i]; m.mayRun(n) && s.obstacleWithout(lost.with(n), silent).exists() {
+		if n := &s.facts.Nodes[i]; m.mayRun(n) && obstacleAfter(lost.with(n)).exists() {
 			s.add(notTried(rota.ConditionNode, n.Name, "rota knows no public address of node "+n.Name+
 				", so it cannot tell whether that node runs on an endpoint's machine"))
 		}
@@ -96,17 +106,47 @@ func (s *service) obstacleWithout(lost nodeSet, silent []string) obstacle {
 	if len(lost) > 0 && len(lost) == len(s.facts.Nodes) {
 		return obstacle{"no node is left to change the DNS", "run rota on the standby or on another machine, or on both servers as a cluster"}
 	}
-	var voters, votersLeft int
+	if s.keepsLeader(lost) {
+		return s.missingVotes(lost.names(), silent)
+	}
+	return s.obstacleWithoutLeader(s.countVoters(lost))
+}
+
+// countVoters returns how many nodes vote in elections, and how many of them are not lost.
+func (s *service) countVoters(lost nodeSet) (voters, left int) {
 	for i := range s.facts.Nodes {
 		if n := &s.facts.Nodes[i]; !n.Nonvoter {
 			voters++
-			votersLeft += rota.OneIf(!lost.has(n))
+			left += rota.OneIf(!lost.has(n))
 		}
 	}
-	if s.facts.Election == SingleNode || 2*votersLeft > voters {
-		return s.missingVotes(lost.names(), silent)
+	return voters, left
+}
+
+// keepsLeader reports whether the nodes that are not lost can elect a leader.
+func (s *service) keepsLeader(lost nodeSet) bool {
+	voters, left := s.countVoters(lost)
+	return s.facts.Election == SingleNode || 2*left > voters
+}
+
+// unreceivedReports returns an obstacle if only the end of its reports would show that a machine has died, and the lost
+// nodes leave no leader. A node that decides alone has only its own probes.
+func (s *service) unreceivedReports(m *machine, lost nodeSet) obstacle {
+	reliesOnReports := func(e endpoint) bool { return e.answered && m.has(e.Address) && e.onlyReportsShowDeath() }
+	if s.keepsLeader(lost) || !slices.ContainsFunc(s.endpoints, reliesOnReports) {
+		return obstacle{}
 	}
-	return s.obstacleWithoutLeader(voters, votersLeft)
+	return obstacle{
+		"too few nodes are left to elect a leader, and only a leader notices that a host has stopped reporting",
+		addThirdNode + ", or " + NoCheck.row().Cure,
+	}
+}
+
+// onlyReportsShowDeath reports whether rota notices the death of the endpoint, but not through a probe.
+func (e *endpoint) onlyReportsShowDeath() bool {
+	probed := *e
+	probed.checks = slices.DeleteFunc(slices.Clone(e.checks), func(c check) bool { return c.target.IsReported() })
+	return e.noticesDeath() && !probed.noticesDeath()
 }
 
 // missingVotes applies the quorum to the vantages that are left. Agents count as running on machines of their own.

@@ -181,6 +181,28 @@ func TestFindingsAndTheirCures(t *testing.T) {
 	}
 }
 
+func TestPairWithOnlyReports(t *testing.T) {
+	const top = "cluster: {election: raft}\nvantage: {uplink: {checks: ['icmp://192.0.2.254']}}"
+	const needsLeader = "only a leader notices that a host has stopped reporting (unnoticed)\n" +
+		"  run three nodes in three sites; or add a required check"
+	const manual = "policy: {failback: manual, without_leader: failover}"
+	for name, c := range map[string]struct{ check, keys, nodes, want string }{
+		"nodes beside the hosts": {check: "check: {type: agent}", nodes: "ab", want: needsLeader},
+		"a third node":           {check: "check: {type: agent}", nodes: "abc", want: "no findings"},
+		"nodes elsewhere":        {check: "check: {type: agent}", nodes: "xy", want: "no findings"},
+		"also a probe":           {check: "checks: [{type: agent}, web]", nodes: "ab", want: "no findings"},
+		"silence never counts":   {check: "check: {type: agent}", keys: manual, nodes: "ab", want: "that no check finds"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := run(t, edit(www(top, "ab", c.keys), "check: web", c.check), Options{Nodes: nodesAt(c.nodes)})
+			blamesLeader := strings.Contains(screen(r), "only a leader notices")
+			if !strings.Contains(screen(r), c.want) || blamesLeader != (c.want == needsLeader) {
+				t.Errorf("want %q:\n%s", c.want, screen(r))
+			}
+		})
+	}
+}
+
 func TestNotes(t *testing.T) {
 	for text, want := range map[string]string{
 		www("", "..", ""):                                                                     "after `down node:host`, no name server answers (no-server)\n  run three nodes in three sites; or give the zone a secondary",

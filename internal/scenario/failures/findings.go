@@ -168,12 +168,27 @@ func (t *trial) describeUnnoticed(f *Finding, v *rota.Service) {
 	}
 	excusesFault := func(u rota.Use) bool { return !u.Observe && u.Check.UnknownIfSilent && !t.fault.Fails(u.Check) }
 	for _, e := range v.Endpoints {
-		if t.failure.includes(t.byAddress[e.Address]) && slices.ContainsFunc(e.Checks, excusesFault) {
+		if !t.failure.includes(t.byAddress[e.Address]) {
+			continue
+		}
+		if t.after.Leader() == "" && reliesOnReports(v, e) {
+			f.Text = "keeps a dead address: too few nodes are left to elect a leader, " +
+				"and only a leader notices that a host has stopped reporting"
+			f.cures = []*cure{threeNodes, addCheck}
+			return
+		}
+		if slices.ContainsFunc(e.Checks, excusesFault) {
 			f.Text = text + " if its monitor fails too: `on_error: unknown` ignores a monitor that does not answer"
 			f.cures = []*cure{failIfSilent, addCheck}
 			return
 		}
 	}
+}
+
+// reliesOnReports reports whether an endpoint is down for a leader when its reports stop.
+func reliesOnReports(v *rota.Service, e rota.Endpoint) bool {
+	isReport := func(u rota.Use) bool { return !u.Observe && u.Check.Kind == rota.KindAgent }
+	return slices.ContainsFunc(e.Checks, isReport) && rota.SilenceMeansDown(e.Checks, v.Policy.Failback)
 }
 
 // describeNoSpare sets text and cures, and returns the key of the service that is to be changed.
