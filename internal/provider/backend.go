@@ -125,6 +125,7 @@ type Reading struct {
 	Blocked map[rota.Name]*Reason // names that cannot be written, such as names below a delegation
 	NoAlias map[rota.Name]*Reason // names whose CNAME was asked for, and that could not get one; as far as is known
 	AnyTTL  map[rota.Key]bool     // RRsets for which the DNS chooses the TTL
+	Proxied map[rota.Name]bool    // all names of the zone that are answered with the addresses of the provider's proxy
 	Listed  time.Time             // when the records were listed, if zones share their lists (rest.SharedList); otherwise zero
 	Pending bool                  // Sets may show a write that the DNS undoes later
 	Failed  *Reason               // why an accepted write has failed; only one Read returns it

@@ -81,7 +81,7 @@ func (z *zone) checkOwnership(d desire, have provider.Reading) (whole *provider.
 }
 
 // updateRecords sets the records that the status shows. The RRsets with the given keys come from fresh, and all other
-// RRsets come from previous.
+// RRsets come from previous. It also shows which names are proxied, because a new CNAME can change that.
 func (z *zone) updateRecords(previous []rota.RRset, keys []rota.Key, fresh []rota.RRset) {
 	wasRead := make(map[rota.Key]bool, len(keys))
 	for _, key := range keys {
@@ -104,6 +104,7 @@ func (z *zone) updateRecords(previous []rota.RRset, keys []rota.Key, fresh []rot
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.status.Records = records
+	z.status.Proxied = z.dns.have.Proxied
 }
 
 // lastRead is a Backend that stores the records that were read last. They show whether a newer desire needs a round.
@@ -189,6 +190,7 @@ func (l *lastRead) add(keys []rota.Key, r provider.Reading) {
 	wasReadAgain := func(x provider.Unwritable) bool { return asked[x.Key] }
 	next.Unwritable = append(slices.DeleteFunc(slices.Clone(l.have.Unwritable), wasReadAgain), r.Unwritable...)
 	next.OnlyAsked = r.OnlyAsked
+	next.Proxied = r.Proxied // It covers the whole zone.
 	maps.Copy(next.Blocked, l.have.Blocked)
 	maps.DeleteFunc(next.Blocked, func(n rota.Name, _ *provider.Reason) bool { return names[n] })
 	maps.Copy(next.Blocked, r.Blocked)

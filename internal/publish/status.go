@@ -59,6 +59,7 @@ type ZoneStatus struct {
 	FixedSerial provider.FixedSerial `json:"-"`
 
 	AnyTTL      map[rota.Key]bool   `json:"-"` // as in the last provider.Reading; do not change it
+	Proxied     map[rota.Name]bool  `json:"-"` // likewise
 	ChangedTTLs map[rota.Key]uint32 `json:"-"` // what the DNS has made of the wanted TTLs, if they differ; do not change it
 }
 

@@ -35,14 +35,14 @@ type publishedZone struct {
 	zone      rota.Name
 }
 
-// proxiedRRsets has the RRsets of a zone that the provider's API calls proxied. It is nil until the zone has been read.
-type proxiedRRsets map[rota.Key]bool
+// proxiedNames has the names of a zone that are proxied according to the provider's API. It is nil until the zone has
+// been read.
+type proxiedNames map[rota.Name]bool
 
 // has reports whether a name may be proxied. Until the zone has been read, that is true for every name, because the
 // addresses of the proxy would otherwise be reported as somebody else's records.
-func (p proxiedRRsets) has(name rota.Name) bool {
-	isProxied := func(t rota.Type) bool { return p[rota.Key{Name: name, Type: t}] }
-	return p == nil || slices.ContainsFunc(rota.AnswerTypes, isProxied)
+func (p proxiedNames) has(name rota.Name) bool {
+	return p == nil || p[name]
 }
 
 func hasProxy(p *config.Publisher) bool {
@@ -55,7 +55,7 @@ type dnsExpectations struct {
 	watch           *Watch
 	last            map[publishedKey]rota.RRset // as last published
 	zones           map[string][]rota.Name      // by publisher, sorted
-	proxied         map[publishedZone]proxiedRRsets
+	proxied         map[publishedZone]proxiedNames
 	zonesChanged    bool // zones or proxied, since subjects was called last
 	someNotFollowed bool // an event has changed more than maxFollowedAnswers
 	began           time.Time
@@ -118,21 +118,21 @@ func wasReleased(st *state.State, publisher string, zone rota.Name) bool {
 	return out
 }
 
-// addZonesOf records the zones that the publishers have found, and their proxied RRsets.
+// addZonesOf records the zones that the publishers have found, and their proxied names.
 func (f *dnsExpectations) addZonesOf(now Current) {
 	for _, p := range now.Publishers {
 		configured := now.Config.PublisherNamed(p.Name())
 		for _, z := range p.Status().Zones {
 			f.addZone(p.Name(), z.Zone)
 			if hasProxy(&configured) {
-				f.setProxied(publishedZone{p.Name(), z.Zone}, z.AnyTTL) // only its proxy takes over the TTL
+				f.setProxied(publishedZone{p.Name(), z.Zone}, z.Proxied)
 			}
 		}
 	}
 }
 
 // setProxied records what a publisher has read last. People can switch the proxy at any time, which causes no event.
-func (f *dnsExpectations) setProxied(zone publishedZone, read proxiedRRsets) {
+func (f *dnsExpectations) setProxied(zone publishedZone, read proxiedNames) {
 	if was := f.proxied[zone]; read != nil && (was == nil || !maps.Equal(was, read)) {
 		f.proxied[zone], f.zonesChanged = read, true
 	}

@@ -165,18 +165,18 @@ func TestHadAlias(t *testing.T) {
 func TestProxiedNamesFollowTheAPI(t *testing.T) {
 	const name = "www.example.test."
 	zone := publishedZone{"cf", "example.test."}
-	www := proxiedRRsets{{Name: name, Type: rota.TypeCNAME}: true}
-	f := &dnsExpectations{proxied: map[publishedZone]proxiedRRsets{}}
+	www := proxiedNames{name: true}
+	f := &dnsExpectations{proxied: map[publishedZone]proxiedNames{}}
 	for _, step := range []struct {
 		what             string
-		read             proxiedRRsets
+		read             proxiedNames
 		proxied, changed bool
 	}{
 		{"not read yet", nil, true, false},
-		{"read", proxiedRRsets{}, false, true},
+		{"read", proxiedNames{}, false, true},
 		{"switched on", www, true, true},
 		{"read again", maps.Clone(www), true, false},
-		{"only another name", proxiedRRsets{{Name: "api.example.test.", Type: rota.TypeA}: true}, false, true},
+		{"only another name", proxiedNames{"api.example.test.": true}, false, true},
 		{"not read in a new term", nil, false, false},
 	} {
 		f.zonesChanged = false

@@ -72,7 +72,7 @@ const (
 func (w *Watch) Expect(ctx context.Context) error {
 	f := &dnsExpectations{
 		watch: w, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{},
-		proxied: map[publishedZone]proxiedRRsets{}, began: time.Now(),
+		proxied: map[publishedZone]proxiedNames{}, began: time.Now(),
 	}
 	defer w.Set(nil) // the witness may run on, on a standby
 	defer w.differing.Store(nil)
@@ -110,6 +110,9 @@ func (w *Watch) Expect(ctx context.Context) error {
 			index = r.Event.Index
 			fresh = append(fresh, f.changes(r.Event, r.Transitions)...)
 			f.someNotFollowed = f.someNotFollowed || r.Omitted.Transitions > 0
+		}
+		if len(fresh) > 0 {
+			f.addZonesOf(now) // A failover to a CNAME may have put a name behind the proxy.
 		}
 		// Changes that are not followed only matter if the services are others: then correct answers would seem to be wrong.
 		if newest := w.o.Decided(); f.zonesChanged || f.someNotFollowed && !newest.SameServices(last) {

@@ -353,7 +353,8 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 			continue // no service can have such a name
 		}
 		e := rest.NewRecord(n, r.Type, r.TTL, r.text())
-		e.ID, e.AnyTTL = r.ID, r.extras().Proxied
+		e.ID, e.Proxied = r.ID, r.extras().Proxied
+		e.AnyTTL = e.Proxied                                            // the proxy takes over the TTL, but not that of a CNAME that only leads to it
 		e.AllowsCNAME = n == zone && !rest.IsAddressOrAlias(e.Key.Type) // there Cloudflare answers with the addresses of the target
 		if r.TTL == cloudflareAuto {
 			e.TTL = autoSeconds
@@ -363,6 +364,7 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 		}
 		out = append(out, e)
 	}
+	markAliasesOfProxiedNames(out)
 	return out, nil
 }
 

@@ -246,7 +246,9 @@ func withAncestors(zone rota.Name, keys []rota.Key) []rota.Name {
 
 // reading converts records into a Reading, and finds names that cannot be written.
 func reading(zone rota.Name, keys []rota.Key, entries []Record) provider.Reading {
-	out := provider.Reading{Blocked: map[rota.Name]*provider.Reason{}, AnyTTL: map[rota.Key]bool{}}
+	out := provider.Reading{
+		Blocked: map[rota.Name]*provider.Reason{}, AnyTTL: map[rota.Key]bool{}, Proxied: map[rota.Name]bool{},
+	}
 	sets := map[rota.Key]*rota.RRset{}
 	wanted := map[rota.Name]bool{}
 	for _, k := range keys {
@@ -260,6 +262,9 @@ func reading(zone rota.Name, keys []rota.Key, entries []Record) provider.Reading
 					out.Blocked[w] = inTheWayOf(w, e)
 				}
 			}
+		}
+		if e.Proxied {
+			out.Proxied[n] = true
 		}
 		if !wanted[n] {
 			continue

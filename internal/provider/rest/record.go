@@ -27,6 +27,8 @@ type Record struct {
 
 	Disabled bool // the provider stores the record, but does not serve it; such a record is also Locked
 
+	Proxied bool // the provider answers for its name with the addresses of its proxy
+
 	Source RoutedSource // nil: if it is Locked, an import cannot replace it
 
 	AliasOf rota.Name // the name in the same zone whose records of this type it answers with; see AliasingDriver
