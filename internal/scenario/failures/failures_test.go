@@ -186,15 +186,21 @@ func TestPairWithOnlyReports(t *testing.T) {
 	const needsLeader = "only a leader notices that a host has stopped reporting (unnoticed)\n" +
 		"  run three nodes in three sites; or add a required check"
 	const manual = "policy: {failback: manual, without_leader: failover}"
-	for name, c := range map[string]struct{ check, keys, nodes, want string }{
-		"nodes beside the hosts": {check: "check: {type: agent}", nodes: "ab", want: needsLeader},
-		"a third node":           {check: "check: {type: agent}", nodes: "abc", want: "no findings"},
-		"nodes elsewhere":        {check: "check: {type: agent}", nodes: "xy", want: "no findings"},
-		"also a probe":           {check: "checks: [{type: agent}, web]", nodes: "ab", want: "no findings"},
-		"silence never counts":   {check: "check: {type: agent}", keys: manual, nodes: "ab", want: "that no check finds"},
+	const reports = "check: {type: agent}"
+	onHosts := []scenario.Node{{Name: "n1", Site: "10.0.0.1"}, {Name: "n2", Site: "10.0.0.2"}}
+	for name, c := range map[string]struct {
+		check, keys, want string
+		nodes             []scenario.Node
+	}{
+		"nodes on the hosts":     {check: reports, nodes: onHosts, want: needsLeader},
+		"nodes beside the hosts": {check: reports, nodes: nodesAt("ab"), want: needsLeader},
+		"a third node":           {check: reports, nodes: nodesAt("abc"), want: "no findings"},
+		"nodes elsewhere":        {check: reports, nodes: nodesAt("xy"), want: "no findings"},
+		"also a probe":           {check: "checks: [{type: agent}, web]", nodes: onHosts, want: "no findings"},
+		"silence never counts":   {check: reports, keys: manual, nodes: onHosts, want: "that no check finds"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := run(t, edit(www(top, "ab", c.keys), "check: web", c.check), Options{Nodes: nodesAt(c.nodes)})
+			r := run(t, edit(www(top, "ab", c.keys), "check: web", c.check), Options{Nodes: c.nodes})
 			blamesLeader := strings.Contains(screen(r), "only a leader notices")
 			if !strings.Contains(screen(r), c.want) || blamesLeader != (c.want == needsLeader) {
 				t.Errorf("want %q:\n%s", c.want, screen(r))
