@@ -81,7 +81,7 @@ func newCheckCommand(ui *console, g *globals, once onceFunc) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if targets, err = checksNamed(targets, args[0], name, func(t rota.Target) string { return t.Check.Name }); err != nil {
+		if targets, err = checksNamed(targets, args[0], name, func(t rota.Target) string { return t.Check.ShownName() }); err != nil {
 			return err
 		}
 		return o.checkNow(cmd.Context(), cfg, targets, f)
@@ -113,12 +113,12 @@ func checksNamed[T any](all []T, of, name string, nameOf func(T) string) ([]T, e
 func (o *checkOptions) checkNow(ctx context.Context, cfg *config.Config, targets []rota.Target, f format) error {
 	up, asked, width := true, false, 0
 	for _, t := range targets {
-		width = max(width, humanize.Width(checkTitle(t.Address, t.Check.Name)))
+		width = max(width, humanize.Width(checkTitle(t.Address, t.Check.ShownName())))
 	}
 	var all []checked
 	var hints []string
 	for _, t := range targets {
-		c := checked{Target: t.ID, Check: t.Check.Name, Kind: t.Check.Kind, Address: t.Address, Probes: []status.Probe{}}
+		c := checked{Target: t.ID, Check: t.Check.ShownName(), Kind: t.Check.Kind, Address: t.Address, Probes: []status.Probe{}}
 		if t.Check.Kind == rota.KindAgent {
 			c.Note = view.NotProbed
 		} else {

@@ -58,7 +58,7 @@ func newConfigCommand(ui *console, g *globals) *cobra.Command {
 		}
 		if bytes.Contains(out, []byte(text.Hidden)) {
 			if err := ui.note("warning: " + text.Hidden + " replaces a secret that is written directly in the configuration: before you use this output as a configuration, " +
-				"write {file: PATH}, {env: NAME} or {credential: NAME} there\n"); err != nil {
+				"write {file: PATH}, {env: NAME} or {credential: NAME} there, or the arguments of the command\n"); err != nil {
 				return err
 			}
 		}

@@ -253,9 +253,13 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 	if x.Remembered != "" {
 		line("  votes of other nodes and agents are from the time of the verdict; this node does not know their current votes: %s", x.Remembered)
 	}
-	current := make(map[rota.TargetID]*status.CheckView, len(x.Now))
-	for i := range x.Now {
-		current[x.Now[i].Target] = &x.Now[i]
+	type targetVariant struct {
+		id      rota.TargetID
+		variant int
+	}
+	current := make(map[targetVariant]*status.CheckView, len(x.Now))
+	for i, c := range x.Now {
+		current[targetVariant{c.Target, c.Variant}] = &x.Now[i]
 	}
 	for _, e := range x.Endpoints {
 		if only.IsValid() && e.Address != only {
@@ -285,12 +289,12 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 				role = " (observed only, does not affect the answer)"
 			}
 			title := k.Check + role + ": " + k.Asks
-			if strings.Contains(k.Check, "{}") { // the check has no name, so its URL is shown
+			if strings.Contains(k.Check, "{}") || k.Check == k.Asks { // the check has no name, so its URL or program is shown
 				title = k.Asks + role
 			}
 			line("  check     %s", title)
 			need, voices := x.Need, x.Voices
-			if n := current[k.Target]; n != nil {
+			if n := current[targetVariant{k.Target, k.Variant}]; n != nil {
 				writeVotes(line, *n, now)
 				need, voices = cmp.Or(n.Need, need), cmp.Or(n.Voices, voices)
 			}

@@ -58,7 +58,7 @@ func TestAsked(t *testing.T) {
 	for want, c := range map[string]rota.Check{
 		"dns://[2001:db8::1]:53/a.example.org. AAAA": {Kind: rota.KindDNS, Port: 53, Query: "a.example.org.", QueryType: "AAAA"},
 		"grpc://[2001:db8::1]:1/a.B":                 {Kind: rota.KindGRPC, Port: 1, Service: "a.B", TLS: true, ServerName: "x.y"},
-		"exec://[2001:db8::1] /bin/a -b c&d=":        {Kind: rota.KindExec, Command: []string{"/bin/a", "-b", "c&d="}},
+		"exec://[2001:db8::1] /bin/a ***":            {Kind: rota.KindExec, Command: []string{"/bin/a", "-b", "c&d="}},
 		"http://[2001:db8::1]:80/ host a.b":          {Kind: rota.KindHTTP, Port: 80, Host: "a.b", Body: `x&host="c.d"`},
 	} {
 		if got := rota.NewTarget(addr, c).ID.Question(); got != want {

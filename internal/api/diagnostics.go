@@ -64,7 +64,7 @@ func (s *Diagnostics) ProbeNow(ctx context.Context, in *FilterInput) (*List[Prob
 			continue
 		}
 		if t.Check.Timeout > maxProbeTime {
-			return nil, problem(http.StatusUnprocessableEntity, "the check %s may take %v, but here at most %v are possible: use `rota check`", t.Check.Name, t.Check.Timeout, maxProbeTime)
+			return nil, problem(http.StatusUnprocessableEntity, "the check %s may take %v, but here at most %v are possible: use `rota check`", t.Check.ShownName(), t.Check.Timeout, maxProbeTime)
 		}
 		targets = append(targets, t)
 	}
@@ -92,7 +92,7 @@ func (s *Diagnostics) probeAll(ctx context.Context, targets []rota.Target) ([]Pr
 	out := make([]ProbedNow, len(targets))
 	var all sync.WaitGroup
 	for i, t := range targets {
-		all.Go(func() { out[i] = ProbedNow{t.Check.Name, t.Address, s.probeOnce(ctx, t)} })
+		all.Go(func() { out[i] = ProbedNow{t.Check.ShownName(), t.Address, s.probeOnce(ctx, t)} })
 	}
 	all.Wait()
 	return out, nil

@@ -84,8 +84,8 @@ func ready(v reflect.Value) {
 }
 
 func hide(v reflect.Value) {
-	if s := v.String(); strings.Contains(s, "://") {
-		v.SetString(text.Hide(s))
+	if shown := text.Hide(v.String()); shown != v.String() {
+		v.SetString(shown)
 	}
 }
 

@@ -2,8 +2,11 @@ package api
 
 import (
 	"context"
+	"iter"
+	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
@@ -126,6 +129,39 @@ func (s *Reader) listTraces(_ context.Context, in *FilterInput) (*List[status.Ch
 	return s.checks(&PageInput{FilterInput: *in}, true)
 }
 
+// targetsAfter yields those of the sorted ids that come after an id, in the order in which they are shown. A client
+// knows only the shown ids. A comparison with the real ids would repeat pages, and would let a client guess a secret
+// letter by letter.
+func targetsAfter(sorted []rota.TargetID, after rota.TargetID) iter.Seq[rota.TargetID] {
+	return func(yield func(rota.TargetID) bool) {
+		from, _ := slices.BinarySearch(sorted, originOf(after))
+		// Hiding changes the order only within one origin, so a page need not sort all ids.
+		for rest := sorted[from:]; len(rest) > 0; {
+			shown := map[rota.TargetID][]rota.TargetID{}
+			for origin := originOf(rest[0]); len(rest) > 0 && originOf(rest[0]) == origin; rest = rest[1:] {
+				as := rest[0].Shown()
+				shown[as] = append(shown[as], rest[0])
+			}
+			for _, as := range slices.Sorted(maps.Keys(shown)) {
+				for _, id := range shown[as] {
+					if as > after && !yield(id) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// originOf returns the start of an id with its kind, address and port. This part has no secret.
+func originOf(id rota.TargetID) rota.TargetID {
+	kind, rest, _ := strings.Cut(string(id), "://")
+	if end := strings.IndexAny(rest, `/?#"`); end >= 0 {
+		return id[:len(kind)+len("://")+end]
+	}
+	return id
+}
+
 // checks returns the targets that match a request, with or without traces of their probes.
 func (s *Reader) checks(in *PageInput, traces bool) (*List[status.CheckView], error) {
 	v := s.View()
@@ -136,14 +172,11 @@ func (s *Reader) checks(in *PageInput, traces bool) (*List[status.CheckView], er
 	if traces && len(wanted) > maxTraced {
 		return nil, problem(http.StatusUnprocessableEntity, "traces of %d checks are too many for one answer: match at most %d", len(wanted), maxTraced)
 	}
-	from, found := slices.BinarySearch(wanted, rota.TargetID(in.After))
-	if found {
-		from++
-	}
 	out, next := []status.CheckView{}, ""
-	for _, id := range wanted[from:] {
-		if in.full(len(out)) {
-			next = string(out[len(out)-1].Target)
+	for id := range targetsAfter(wanted, rota.TargetID(in.After)) {
+		// The next page begins after all targets that look like the last one, so they must be on this page.
+		if in.full(len(out)) && id.Shown() != out[len(out)-1].Target.Shown() {
+			next = string(out[len(out)-1].Target.Shown())
 			break
 		}
 		if t, ok := v.State.Target(id); ok {

@@ -292,11 +292,12 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 		c.Name = c.Describe()
 	}
 	s.judge(at, c, from)
+	shownName := c.ShownName()
 	if c.Timing = rota.DefaultTiming(); c.Kind != rota.KindAgent { // nobody asks, so that services share one whatever their timing
-		c.Timing = s.timing(at, c.Name, from)
+		c.Timing = s.timing(at, shownName, from)
 	}
 	if c.Timeout < twoSamples && slices.ContainsFunc(c.Rules, rate) {
-		s.Warn(first(from, "timeout").PlaceOr(at.At), "1s is enough", "check %q: a timeout of %s cannot fit the two samples that %s needs when there is none yet", c.Name, formatDuration(c.Timeout), c.Rules[slices.IndexFunc(c.Rules, rate)].Name)
+		s.Warn(first(from, "timeout").PlaceOr(at.At), "1s is enough", "check %q: a timeout of %s cannot fit the two samples that %s needs when there is none yet", shownName, formatDuration(c.Timeout), c.Rules[slices.IndexFunc(c.Rules, rate)].Name)
 	}
 	u.Check = s.b.shared.Share(c)
 	s.read(useKeys, from, &u)

@@ -31,7 +31,7 @@ func (s *scope) judge(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 		} else if c.BodyNot != "" {
 			key = "body_not"
 		}
-		b.Fail(where(key), "", "check %q: an answer to HEAD has no body to match", c.Name)
+		b.Fail(where(key), "", "check %q: an answer to HEAD has no body to match", c.ShownName())
 	}
 	if c.MaxBody == rota.NoBody {
 		says := 1 + slices.IndexFunc(from, func(n *syntax.Node) bool { return n.Has("body") })
@@ -41,39 +41,39 @@ func (s *scope) judge(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 				among = from[:says]
 			}
 			if n := first(among, key); n != nil && n.Text != "false" {
-				b.Fail(n.At, "leave out one of them", "check %q: %s needs the body of an answer, and body: ignore closes the connection before it", c.Name, key)
+				b.Fail(n.At, "leave out one of them", "check %q: %s needs the body of an answer, and body: ignore closes the connection before it", c.ShownName(), key)
 			}
 		}
 	}
 	if (c.Data != "" || c.DataFrom != "") && !slices.Contains([]string{"POST", "PUT", "PATCH"}, c.Method) {
-		b.Fail(where("data"), "write method: POST", "check %q: data is sent with method POST, PUT or PATCH", c.Name)
+		b.Fail(where("data"), "write method: POST", "check %q: data is sent with method POST, PUT or PATCH", c.ShownName())
 	}
 	b.pair(c, from)
 	secure := b.format.usesTLS(c)
 	if kind, _ := b.format.kind(c.Kind); kind.TLS == rota.MaybeTLS && !secure {
 		for _, f := range tlsKeys {
 			if n := first(from, f.key); n != nil {
-				b.Fail(n.At, "write tls: true", "check %q: %s belongs to TLS", c.Name, f.key)
+				b.Fail(n.At, "write tls: true", "check %q: %s belongs to TLS", c.ShownName(), f.key)
 			}
 		}
 	}
 	if c.Verify == rota.VerifyNone && c.CA != "" {
-		b.Fail(where("ca"), "", "check %q: ca is of no use with verify: none", c.Name)
+		b.Fail(where("ca"), "", "check %q: ca is of no use with verify: none", c.ShownName())
 	}
 	if c.HTTP2 && (c.Reuse || c.Watch) {
-		b.Fail(where("http2"), "", "check %q: reuse and watch are for HTTP/1.1: leave out http2 or them", c.Name)
+		b.Fail(where("http2"), "", "check %q: reuse and watch are for HTTP/1.1: leave out http2 or them", c.ShownName())
 	}
 	if c.Auth.Secret != "" && slices.ContainsFunc(c.Header, func(h rota.Header) bool { return strings.EqualFold(h.Name, "Authorization") }) {
-		b.Fail(where("auth"), "leave out one of them", "check %q: auth and header Authorization are both set", c.Name)
+		b.Fail(where("auth"), "leave out one of them", "check %q: auth and header Authorization are both set", c.ShownName())
 	}
 	switch {
 	case c.Auth.Secret == "":
 	case c.Kind == rota.KindGRPC && !secure:
-		b.Fail(where("auth"), "write tls: true", "check %q: credentials are sent to a gRPC server only over TLS", c.Name)
+		b.Fail(where("auth"), "write tls: true", "check %q: credentials are sent to a gRPC server only over TLS", c.ShownName())
 	case !secure:
-		b.Warn(where("auth"), map[rota.Kind]string{rota.KindNodeExporter: "write tls: true", rota.KindHTTP: "use https"}[c.Kind], "check %q: its %s crosses the network in the clear", c.Name, credential(c.Auth))
+		b.Warn(where("auth"), map[rota.Kind]string{rota.KindNodeExporter: "write tls: true", rota.KindHTTP: "use https"}[c.Kind], "check %q: its %s crosses the network in the clear", c.ShownName(), credential(c.Auth))
 	case c.Verify == rota.VerifyNone:
-		b.Warn(where("verify"), "write ca: FILE", "check %q: its %s goes to whoever answers: verify is none", c.Name, credential(c.Auth))
+		b.Warn(where("verify"), "write ca: FILE", "check %q: its %s goes to whoever answers: verify is none", c.ShownName(), credential(c.Auth))
 	}
 	b.judgeDialog(at, &c, from)
 	b.judgeUpgrade(&c, first(from, "header"))
@@ -91,14 +91,14 @@ func credential(a rota.Auth) string {
 func (b *checkBuilder) pair(c rota.Check, from []*syntax.Node) {
 	cert, key, ca := first(from, "client_cert"), first(from, "client_key"), first(from, "ca")
 	if x := b.source(ca, "certificate of the CA", maxPEM); len(x.text) > 0 && !x509.NewCertPool().AppendCertsFromPEM(x.text) {
-		b.Fail(ca.At, "", "check %q: %s holds no certificate in PEM", c.Name, x.from)
+		b.Fail(ca.At, "", "check %q: %s holds no certificate in PEM", c.ShownName(), x.from)
 	}
 	if cert == nil && key == nil {
 		return
 	}
 	if cert == nil || key == nil {
 		if !anyBad(from, "client_cert") && !anyBad(from, "client_key") {
-			b.Fail(cmp.Or(cert, key).At, "", "check %q needs both client_cert and client_key", c.Name)
+			b.Fail(cmp.Or(cert, key).At, "", "check %q needs both client_cert and client_key", c.ShownName())
 		}
 		return
 	}
@@ -107,14 +107,14 @@ func (b *checkBuilder) pair(c rota.Check, from []*syntax.Node) {
 		return
 	}
 	if _, err := tls.X509KeyPair(chain.text, private.text); err != nil {
-		b.Fail(cert.At, "", "check %q: certificate %s and key %s cannot be used: %s", c.Name, chain.from, private.from, strings.TrimPrefix(err.Error(), "tls: "))
+		b.Fail(cert.At, "", "check %q: certificate %s and key %s cannot be used: %s", c.ShownName(), chain.from, private.from, strings.TrimPrefix(err.Error(), "tls: "))
 	}
 }
 
 // judgeDialog is the part of judge for what a check sends and expects.
 func (b *checkBuilder) judgeDialog(at *syntax.Node, c *rota.Check, from []*syntax.Node) {
 	refuse := func(key, hint, why string) {
-		b.Fail(first(from, key).PlaceOr(at.At), hint, "check %q: %s", c.Name, why)
+		b.Fail(first(from, key).PlaceOr(at.At), hint, "check %q: %s", c.ShownName(), why)
 	}
 	if c.SendHex != "" && (c.Send != "" || c.SendFrom != "") {
 		refuse("send_hex", "leave out one of them", "send and send_hex are both set")
@@ -130,7 +130,7 @@ func (b *checkBuilder) judgeDialog(at *syntax.Node, c *rota.Check, from []*synta
 	}
 	for _, x := range []struct{ key, instead string }{{"send", "send_hex or {file: PATH}"}, {"data", "{file: PATH}"}, {"expect", "expect_hex"}} {
 		if n := first(from, x.key); n != nil && (meansBytes(n) || x.key == "expect" && highEscape.MatchString(n.Text)) {
-			b.Warn(n.At, "for single bytes write "+x.instead, `check %q: %s is text in UTF-8, where each of \x80 to \xff is two bytes`, text.Hide(c.Name), x.key)
+			b.Warn(n.At, "for single bytes write "+x.instead, `check %q: %s is text in UTF-8, where each of \x80 to \xff is two bytes`, c.ShownName(), x.key)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func (b *checkBuilder) judgeUpgrade(c *rota.Check, header *syntax.Node) {
 		case name == "connection" && !(c.Upgrade && strings.EqualFold(e.Value.Text, "Upgrade")):
 			b.Fail(e.At, "for a WebSocket write header: {Upgrade: websocket}", "header %s belongs to the connection and cannot be set", e.Key)
 		case name == "upgrade" && (c.HTTP2 || c.Reuse || c.Watch):
-			b.Fail(e.At, "leave out http2, reuse and watch", "check %q: header %s needs a new connection with HTTP/1.1", c.Name, e.Key)
+			b.Fail(e.At, "leave out http2, reuse and watch", "check %q: header %s needs a new connection with HTTP/1.1", c.ShownName(), e.Key)
 		}
 	}
 }
@@ -255,7 +255,7 @@ func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 		why := ""
 		switch {
 		case isHidden:
-			s.Fail(n.At, "", "check %q: %s %v", text.Hide(c.Name), name, errHidden)
+			s.Fail(n.At, "", "check %q: %s %v", c.ShownName(), name, errHidden)
 			return
 		case n.SecretVariable != "":
 			why = "holds the variable " + n.SecretVariable + ", so that its value is stored in the state of every node and in backups"
@@ -264,10 +264,11 @@ func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 		default:
 			return
 		}
-		s.Warn(n.At, "write {file: PATH}, {env: NAME} or {credential: NAME} instead", "check %q: %s %s", text.Hide(c.Name), name, why)
+		s.Warn(n.At, "write {file: PATH}, {env: NAME} or {credential: NAME} instead", "check %q: %s %s", c.ShownName(), name, why)
 	}
 	looks := c
 	looks.Data, looks.Send, looks.SendHex = "", "", ""
+	looks.Command = nil // arguments are hidden by their place, because ordinary words among them would vanish from all messages
 	for _, secret := range looks.Secrets() {
 		s.HideSecret(secret)
 	}

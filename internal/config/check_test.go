@@ -148,7 +148,11 @@ func TestKindsOfChecks(t *testing.T) {
 			if d := cmp.Diff(want, only(c), cmpopts.IgnoreFields(rota.Check{}, "Name")); d != "" {
 				t.Error(d)
 			}
-			again, err := Parse("/etc/rota/rota.yaml", c.Effective(), o)
+			shown := string(c.Effective())
+			if len(want.Command) > 1 { // a person has to write the arguments again
+				shown = strings.Replace(shown, "'***'", "'"+strings.Join(want.Command[1:], "', '")+"'", 1)
+			}
+			again, err := Parse("/etc/rota/rota.yaml", []byte(shown), o)
 			if err != nil {
 				t.Fatalf("%v\n%s", err, c.Effective())
 			}

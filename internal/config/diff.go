@@ -184,7 +184,7 @@ func outlineOfAdded(v *rota.Service) []KeyDifference {
 
 func checkNames(e *rota.Endpoint) (names []string) {
 	for _, u := range e.Checks {
-		names = append(names, u.Check.Shown().Name)
+		names = append(names, u.Check.ShownName())
 	}
 	return names
 }
@@ -291,8 +291,8 @@ func (d *differ) checksOfEndpoint(service rota.Name, was, now []rota.Use) (out [
 		if keys == nil {
 			return
 		}
-		name := a.Check.Shown().Name
-		if newName := b.Check.Shown().Name; newName != name {
+		name := a.Check.ShownName()
+		if newName := b.Check.ShownName(); newName != name {
 			keys = slices.Insert(keys, 0, KeyDifference{"name", name, newName})
 		}
 		out = append(out, Difference{Kind: kindChanged, Check: name, Keys: keys})
@@ -312,11 +312,11 @@ func (d *differ) checksOfEndpoint(service rota.Name, was, now []rota.Use) (out [
 		compare(gone[0], fresh[0])
 	}
 	for _, u := range gone {
-		out = append(out, Difference{Kind: kindRemoved, Check: u.Check.Shown().Name, FailoverEnds: unchecked})
+		out = append(out, Difference{Kind: kindRemoved, Check: u.Check.ShownName(), FailoverEnds: unchecked})
 	}
 	for _, u := range fresh {
 		keys := keyDifferences("", nil, checkTree(service, d.next.shownUse(u)))
-		out = append(out, Difference{Kind: kindAdded, Check: u.Check.Shown().Name, Keys: keys})
+		out = append(out, Difference{Kind: kindAdded, Check: u.Check.ShownName(), Keys: keys})
 	}
 	return out
 }

@@ -222,7 +222,7 @@ func isReference(n *syntax.Node) bool { return n.Has("file") || n.Has("env") || 
 
 func (r *request) needsOffer(at syntax.Place, check string) {
 	if !slices.Contains(r.c.Offer.Checks, check) {
-		r.Fail(at, offerHint, "check %q is not offered, and it runs a program, reads a file, has a monitor or may send a secret", text.Hide(check))
+		r.Fail(at, offerHint, "check %q is not offered, and it runs a program, reads a file, has a monitor or may send a secret", text.HideCheckName(check))
 	}
 }
 

@@ -32,12 +32,13 @@ func (c *Config) Effective() []byte {
 	return mapOf().write(grammar(newCheckFormat(nil), nil, nil).fields, shown).last("services").text()
 }
 
-// shownSettings returns a copy of the configuration without the secrets in the checks of its templates and its uplink.
+// shownSettings returns a copy of the configuration without the secrets in its idle checks, templates and uplink.
 func (c *Config) shownSettings() *Config {
 	shown := *c
 	shown.Spec.Registers = slices.Clone(c.Spec.Registers)
 	shown.Kubernetes, shown.TargetFiles = slices.Clone(c.Kubernetes), slices.Clone(c.TargetFiles)
 	shown.eachTemplate(c.hideSecrets)
+	shown.IdleChecks = c.shownUses(c.IdleChecks)
 	if c.Uplink != nil {
 		shown.Uplink = &Uplink{Checks: slices.Clone(c.Uplink.Checks), Need: c.Uplink.Need}
 		for i, t := range c.Uplink.Checks {
@@ -69,11 +70,14 @@ func eachEndpoint(v *rota.Service, visit func(*rota.Endpoint)) {
 }
 
 // hideSecrets replaces the checks of an endpoint, which must be a copy.
-func (c *Config) hideSecrets(e *rota.Endpoint) {
-	e.Checks = slices.Clone(e.Checks)
-	for i, u := range e.Checks {
-		e.Checks[i] = c.shownUse(u)
+func (c *Config) hideSecrets(e *rota.Endpoint) { e.Checks = c.shownUses(e.Checks) }
+
+func (c *Config) shownUses(uses []rota.Use) []rota.Use {
+	shown := slices.Clone(uses)
+	for i, u := range uses {
+		shown[i] = c.shownUse(u)
 	}
+	return shown
 }
 
 func (c *Config) shownUse(u rota.Use) rota.Use {
@@ -231,6 +235,16 @@ func secretNode(s Secret) *yaml.Node {
 func markSecret(n *yaml.Node, s Secret) *yaml.Node {
 	n.Column = int(maphash.String(secretSeed, s.Reveal()))
 	return n
+}
+
+// showingCommand writes a command of a publisher or a receiver without its arguments, if there is a command.
+func showingCommand(key string, argv *[]string) func(*mapping) {
+	return func(m *mapping) {
+		if len(*argv) > 0 {
+			whole := text.NewSecret(strings.Join(*argv, "\x00"), "")
+			m.set(key, markSecret(listNode(text.HideCommand(*argv)), whole))
+		}
+	}
 }
 
 // publishNodes writes keys and publishers; a key that was named in a URL gets a name of its own.

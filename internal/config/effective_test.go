@@ -49,10 +49,13 @@ func (f anyFile) Read(name string, limit int) (string, fs.FileMode, error) {
 
 func (anyFile) Glob(string) ([]string, error) { return nil, nil }
 
+var commandWithArguments = regexp.MustCompile(`((?:command|reload): \[[^,\]]+),[^\]]*\]`)
+
 // readsBack fails unless the effective configuration of a text is valid and means the same. It returns false if the text itself is refused, or has a
 // secret in itself, which is hidden and then refused.
 func readsBack(t *testing.T, name, text string, o Options) bool {
 	t.Helper()
+	text = commandWithArguments.ReplaceAllString(text, "$1]") // they are always hidden, but all other keys must be compared
 	c, err := Parse("/etc/rota/rota.yaml", []byte(text), o)
 	if err != nil {
 		return false
@@ -60,7 +63,7 @@ func readsBack(t *testing.T, name, text string, o Options) bool {
 	out := c.Effective()
 	again, err := Parse("/srv/saved.yaml", out, o)
 	if err != nil {
-		if strings.Contains(err.Error(), errHidden.Error()) {
+		if strings.Contains(err.Error(), errHidden.Error()) || strings.Contains(err.Error(), errHiddenArguments.Error()) {
 			return false
 		}
 		t.Errorf("%s: the effective configuration is refused: %v\n%s\nof\n%s", name, err, out, text)

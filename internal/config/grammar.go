@@ -63,7 +63,6 @@ func grammar(checks *checkFormat, publishers []settings.PublisherKind, receivers
 			bind: byHand(func(c *Config) any {
 				idle := mapOf()
 				for _, u := range c.IdleChecks {
-					u = c.shownUse(u)
 					idle.set(u.Check.Name, idleCheckNode(u))
 				}
 				return idle

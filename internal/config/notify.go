@@ -386,5 +386,5 @@ func (k *receiverKeys) Command(to *[]string, key string, need settings.Need, doc
 				k.r.warn(n.At, "", "%s: %v", key, err)
 			}
 		}
-	}, showing(key, to))
+	}, showingCommand(key, to))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Bounds of what publishers are given. A service on a zone's road has a handful of servers; more are a mistake.
@@ -158,11 +159,17 @@ func kindDefaults[T int | time.Duration](kinds []settings.PublisherKind, general
 	return " Default: " + strings.Join(parts, "; ") + "."
 }
 
+// errHiddenArguments refuses a command that was copied from rota's output.
+var errHiddenArguments = errors.New("has " + hidden + ", which is written where the arguments were hidden: write the real arguments")
+
 // commandLine is a program and its arguments.
 func commandLine() shape {
 	return list{of: scalar{want: "a text", json: "string", parse: func(s string) error {
 		if strings.ContainsRune(s, 0) {
 			return errors.New("holds a NUL byte")
+		}
+		if s == hidden {
+			return errHiddenArguments
 		}
 		return lines(4096)(s)
 	}}, least: 1, most: maxCommand, like: "[PROGRAM, ARGUMENT]"}
@@ -170,13 +177,14 @@ func commandLine() shape {
 
 // program checks what stands in the first place of a command: a relative path would depend on where rota was started.
 func program(s string) error {
+	shown := short(strings.Join(text.HideCommand(strings.Fields(s)), " ")) // it may be a whole command by mistake
 	switch {
 	case s == "":
 		return errors.New("is empty")
 	case !path.IsAbs(s) && strings.Contains(s, "/"):
-		return fmt.Errorf("%q is a relative path: want an absolute one, or a name without slashes", short(s))
+		return fmt.Errorf("%q is a relative path: want an absolute one, or a name without slashes", shown)
 	case strings.ContainsAny(s, " \t"):
-		return fmt.Errorf("%q holds a space, and no shell reads it: write a list, [PROGRAM, ARGUMENT]", short(s))
+		return fmt.Errorf("%q holds a space, and no shell reads it: write a list, [PROGRAM, ARGUMENT]", shown)
 	}
 	return lines(4096)(s)
 }
@@ -519,7 +527,7 @@ func (k *declaredKeys) command(to *[]string, f field) {
 		if k.r.n.Has(f.key) {
 			*to = k.r.command(f.key)
 		}
-	}, showing(f.key, to))
+	}, showingCommand(f.key, to))
 }
 
 // Servers are name servers.

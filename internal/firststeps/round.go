@@ -7,7 +7,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
-	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Result is what a probe has found.
@@ -113,7 +112,7 @@ func (r *Round) checkFindings(v *rota.Service) []Finding {
 			default:
 				continue
 			}
-			f.Text = "the check " + text.Hide(u.Check.Name) + " " + f.Text
+			f.Text = "the check " + u.Check.ShownName() + " " + f.Text
 			out = append(out, f)
 		}
 	}

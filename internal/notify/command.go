@@ -38,7 +38,7 @@ func (s *CommandSender) Send(ctx context.Context, m Message) (string, error) {
 	if err == nil && out.Code != 0 {
 		str := fmt.Sprintf("%s ended with exit code %d", s.Argv[0], out.Code)
 		if said := strings.TrimSpace(string(out.Stderr)); said != "" {
-			str += ": " + cutAtSpace(said, maxReply)
+			str += ": " + cutAtSpace(text.HideArgumentsIn(said, s.Argv), maxReply)
 		}
 		err = errors.New(text.CleanReason("%s", str))
 	}

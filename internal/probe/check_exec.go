@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Limits of a command: its words, and the bytes of all of them.
@@ -66,7 +67,7 @@ func probeExec(_ context.Context, r *run) finding {
 	if r.addr.Is6() {
 		family = "6"
 	}
-	r.trace.Sent = escape([]byte(strings.Join(argv, " ")), maxHead)
+	r.trace.Sent = escape([]byte(strings.Join(text.HideCommand(argv), " ")), maxHead)
 	done := r.begin("command")
 	// The timeout begins when the command starts. A command may first have to wait for others; the second timeout is
 	// for that.
@@ -79,8 +80,12 @@ func probeExec(_ context.Context, r *run) finding {
 		Env: []string{"ROTA_ADDRESS=" + addr, "ROTA_FAMILY=" + family, "ROTA_TIMEOUT=" + strconv.FormatFloat(c.Timeout.Seconds(), 'f', -1, 64)},
 	})
 	r.waited = max(time.Since(asked)-result.Took, 0)
-	r.trace.Received = escape(slices.Concat(result.Stdout, result.Stderr), maxHead)
 	r.trace.ReceivedSize = len(result.Stdout) + len(result.Stderr)
+	// A program may repeat its arguments. They are hidden before the output is shortened, which could split one.
+	for _, output := range []*[]byte{&result.Stdout, &result.Stderr} {
+		*output = []byte(r.secrets.redactText(string(*output)))
+	}
+	r.trace.Received = escape(slices.Concat(result.Stdout, result.Stderr), maxHead)
 	switch {
 	case !result.Started:
 		done("not started")
@@ -110,14 +115,14 @@ func probeExec(_ context.Context, r *run) finding {
 	case err != nil:
 		return r.plan.applyOnError(down(rota.ClassExit, "command: %v", err))
 	}
-	text := fmt.Sprintf("exit %d%s", result.Code, firstLine(result))
+	reason := fmt.Sprintf("exit %d%s", result.Code, firstLine(result))
 	switch result.Code {
 	case execOK:
-		return up("%s", text)
+		return up("%s", reason)
 	case execCritical:
-		return down(rota.ClassExit, "%s", text)
+		return down(rota.ClassExit, "%s", reason)
 	}
-	return r.plan.applyOnError(down(rota.ClassExit, "%s", text))
+	return r.plan.applyOnError(down(rota.ClassExit, "%s", reason))
 }
 
 // outOfProcesses reports whether a command did not start because this machine or a limit allows no more processes.

@@ -268,8 +268,8 @@ func (secrets secretPatterns) withoutSecrets(f finding, a httpResponse) finding 
 	return f
 }
 
-// minSecret is the length from which a secret is searched for. Shorter ones occur in any text.
-const minSecret = 6
+// minSecret is the length from which a secret is searched for.
+const minSecret = text.MinSecret
 
 // encoding is a way to write text inside other text.
 type encoding uint8

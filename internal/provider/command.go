@@ -31,24 +31,24 @@ func FailedCommand(c process.Command, out process.Output, err error, changes boo
 	default:
 		r.Text = fmt.Sprintf("%s ended with exit code %d", c.Argv[0], out.Code)
 	}
-	if said := LastLine(out.Stderr); said != "" {
+	if said := LastError(c, out); said != "" {
 		r.Text += " and said: " + text.CleanReason("%s", said)
 	}
 	r.Advice = "run it by hand as the same user; docs/reference/protocols.md describes how rota calls it"
 	return r
 }
 
-// LastLine returns the last line of an output, which usually has the error.
-func LastLine(b []byte) string {
-	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-	return strings.TrimSpace(lines[len(lines)-1])
+// LastError returns the last line of a command's standard error, which usually has the cause, without the arguments.
+func LastError(c process.Command, out process.Output) string {
+	lines := strings.Split(strings.TrimSpace(string(out.Stderr)), "\n")
+	return text.HideArgumentsIn(strings.TrimSpace(lines[len(lines)-1]), c.Argv)
 }
 
 // CheckCommand checks the configuration of a command and returns its time limit.
 func CheckCommand(kind string, argv []string, timeout time.Duration, run Run) (time.Duration, error) {
 	switch {
 	case len(argv) == 0 || !strings.HasPrefix(argv[0], "/"):
-		return 0, fmt.Errorf("%s: command %q: name the program by its absolute path", kind, strings.Join(argv, " "))
+		return 0, fmt.Errorf("%s: command %q: name the program by its absolute path", kind, strings.Join(text.HideCommand(argv), " "))
 	case run == nil:
 		return 0, fmt.Errorf("%s: there is nothing to run commands with", kind)
 	case timeout < 0 || timeout > time.Minute:

@@ -155,7 +155,7 @@ func SentTextProblem(key, text string) string {
 // maxDescribed limits how much of a command Describe shows, in bytes.
 const maxDescribed = 80
 
-// Describe says in one line what the check asks. A check without a name gets this as its name. It may contain secrets: see Hide.
+// Describe says in one line what the check asks. A check without a name gets this as its name. It may contain secrets: see Shown.
 func (c Check) Describe() string {
 	if len(c.Command) > 0 {
 		return text.Truncate(string(c.Kind)+" "+strings.Join(c.Command, " "), maxDescribed)
@@ -196,9 +196,12 @@ func (c *Check) WithHost(placeholder, host string) *Check {
 	return &out
 }
 
+// ShownName returns the name for all output. The name of an unnamed check contains its path or its arguments.
+func (c *Check) ShownName() string { return text.HideCheckName(c.Name) }
+
 // Shown returns the check with its secrets hidden.
 func (c Check) Shown() Check {
-	c.Name, c.Path = text.Hide(c.Name), text.HidePath(c.Path)
+	c.Name, c.Path, c.Command = c.ShownName(), text.HidePath(c.Path), text.HideCommand(c.Command)
 	for _, sent := range []*string{&c.Data, &c.Send, &c.SendHex} {
 		if *sent != "" {
 			*sent = text.Hidden
@@ -222,6 +225,7 @@ func (c *Check) Secrets() []string {
 		}
 	}
 	out = append(out, text.SecretsInPath(c.Path)...)
+	out = append(out, text.SecretsInCommand(c.Command)...)
 	for _, h := range c.Header {
 		if text.HideHeader(h.Name, h.Value) != h.Value {
 			out = append(out, h.Value)

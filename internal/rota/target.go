@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Target is an address with a check: what a vantage probes. Services with the same check of the same address share it.
@@ -45,8 +47,14 @@ func appendTargetID(to []byte, addr netip.Addr, key string) []byte {
 // IsReported reports whether nobody probes the target, because its status is reported (KindAgent).
 func (id TargetID) IsReported() bool { return strings.HasPrefix(string(id), string(KindAgent)+"://") }
 
-// Question returns what the check of a target asks, for people: the id without timing and conditions.
-func (id TargetID) Question() string {
+// Shown returns the id without secrets. Targets that differ only in a secret look the same.
+func (id TargetID) Shown() TargetID { return TargetID(text.Hide(string(id))) }
+
+// Question returns what the check of a target asks, for people: the id without timing, conditions and secrets.
+func (id TargetID) Question() string { return id.Shown().QuestionWithSecrets() }
+
+// QuestionWithSecrets is Question for comparing targets. It must not be shown.
+func (id TargetID) QuestionWithSecrets() string {
 	question, rest, _ := strings.Cut(string(id), "#")
 	before := map[string]string{"query": "/", "service": "/", "query_type": " ", "path_from": " path ", "host": " host ", "command": " "}
 	parts := map[string]string{}

@@ -31,6 +31,8 @@ type CheckView struct {
 	Need     int           `json:"need" doc:"Votes that a change of its verdict needs."`
 	Voices   int           `json:"voices" doc:"The votes of which its quorum is taken."`
 	Probes   *TargetProbes `json:"probes,omitempty" doc:"What this node remembers of it."`
+
+	Variant int `json:"variant,omitempty" doc:"Only in an explanation: the variant of the endpoint's check with this target."`
 }
 
 // VoteView is the vote of a vantage on a target.
@@ -71,7 +73,7 @@ func (v *View) Check(t rota.Target, traces bool) CheckView {
 	votes := v.votes(t.ID)
 	count := leader.Recount(v.State.Catalog(), t.ID, votes)
 	out := CheckView{
-		Target: t.ID, Check: t.Check.Name, Kind: t.Check.Kind, Address: t.Address, Services: []string{},
+		Target: t.ID, Check: t.Check.ShownName(), Kind: t.Check.Kind, Address: t.Address, Services: []string{},
 		Interval: t.Check.Interval, Timeout: t.Check.Timeout, Verdict: d.Status, Since: d.Since,
 		Votes: v.voteViews(t.ID, votes), Voices: count.Voices, Lazy: t.Lazy,
 	}
@@ -198,7 +200,7 @@ func (v *evidence) ObservedReason(e *rota.Endpoint) string {
 			continue
 		}
 		if d := v.State.Verdict(e.Target(u).ID); d.Status == rota.Down {
-			return text.CleanReason("%s, which only observes, says down: %s", u.Check.Name, v.voteReason(&d))
+			return text.CleanReason("%s, which only observes, says down: %s", u.Check.ShownName(), v.voteReason(&d))
 		}
 	}
 	return ""
@@ -241,7 +243,7 @@ func (v *evidence) notProbedReason(votes []checkVotes) string {
 			case vote.Class.OwnFailure():
 				return text.CleanReason("%s cannot probe it: %s", who, vote.Reason)
 			case vote.Class == rota.ClassExporter:
-				return text.CleanReason("%s gets no usable result from check %s: %s", who, b.Check.Name, vote.Reason)
+				return text.CleanReason("%s gets no usable result from check %s: %s", who, b.Check.ShownName(), vote.Reason)
 			}
 		}
 	}

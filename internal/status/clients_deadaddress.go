@@ -202,7 +202,7 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case f.verdict.Status != rota.Down:
 		k.why = cmp.Or(v.undecided, tooFewVotes)
 	case v.State.Health().OnTrial(svc.Name, f.check):
-		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed this check since it was added or changed. If the check is wrong, correct it and reload."
+		k.why, k.advice = "the check "+f.check.ShownName()+" is on trial", "No endpoint has passed this check since it was added or changed. If the check is wrong, correct it and reload."
 	case v.whyWaits(svc, m) != "":
 		k.why = v.whyWaits(svc, m)
 	case f.verdict.Starting && m.Health != rota.Down && !svc.Policy.FailsOverLocally():

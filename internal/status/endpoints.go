@@ -164,7 +164,7 @@ func (v *View) observed(e *rota.Endpoint) ObservedView {
 		out.Checks++
 		target := e.Target(u).ID
 		if v.State.Verdict(target).Status != rota.Up {
-			out.Failing = append(out.Failing, u.Check.Name)
+			out.Failing = append(out.Failing, u.Check.ShownName())
 		}
 		if p, ok := v.probes(target); ok && p.Streak.Last.Status != rota.Unknown {
 			out.Probed = true

@@ -147,12 +147,15 @@ func (v *View) explained(svc *rota.Service, x explain.Explanation, records []exp
 	if !v.HasAllReports && !v.alone {
 		out.Remembered = v.unknownReason()
 	}
+	numberVariants(x.Endpoints)
 	seen := map[rota.TargetID]bool{}
 	for _, e := range x.Endpoints {
 		for _, c := range e.Checks {
 			if t, ok := v.State.Target(c.Target); ok && !seen[c.Target] {
 				seen[c.Target] = true
-				out.Now = append(out.Now, v.Check(t, false))
+				now := v.Check(t, false)
+				now.Variant = c.Variant
+				out.Now = append(out.Now, now)
 			}
 		}
 	}
@@ -162,6 +165,21 @@ func (v *View) explained(svc *rota.Service, x explain.Explanation, records []exp
 	out.Unmanaged = v.Publishers.unmanagedNote(svc.Name.Short())
 	out.Transition = lastAnswerChange(records, svc.Name, x.Type, x.Index)
 	return out
+}
+
+// numberVariants lets a client find the votes of a check even if another target looks the same, as the targets of two
+// checks do that run one program with different arguments.
+func numberVariants(endpoints []explain.EndpointExplanation) {
+	alike := map[rota.TargetID][]rota.TargetID{} // by the id that is shown
+	for _, e := range endpoints {
+		for i, c := range e.Checks {
+			shown := c.Target.Shown()
+			if !slices.Contains(alike[shown], c.Target) {
+				alike[shown] = append(alike[shown], c.Target)
+			}
+			e.Checks[i].Variant = slices.Index(alike[shown], c.Target)
+		}
+	}
 }
 
 func (v *View) publisherAnswer(name string, svc *rota.Service, x explain.Explanation) PublisherAnswer {

@@ -272,8 +272,8 @@ func checksOnTrial(st *state.State, svc *rota.Service) []string {
 			continue
 		}
 		for _, u := range e.Checks {
-			if !u.Observe && !slices.Contains(out, u.Check.Name) && st.Health().OnTrial(svc.Name, u.Check) {
-				out = append(out, u.Check.Name)
+			if !u.Observe && !slices.Contains(out, u.Check.ShownName()) && st.Health().OnTrial(svc.Name, u.Check) {
+				out = append(out, u.Check.ShownName())
 			}
 		}
 	}

@@ -9,7 +9,7 @@
 // # Files
 //
 //   - The tree: node.go, file.go, place.go
-//   - Problems: report.go, problem.go, input.go, lookalike.go
+//   - Problems: report.go, problem.go, input.go, lookalike.go, mask_commands.go
 //   - Parsing: parser.go, include.go, yaml*.go, json.go, variable.go, limits.go
 //   - Parsing many services in parts: parts.go, spot.go
 //   - The layout of `rota fmt`: format.go, space.go

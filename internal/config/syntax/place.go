@@ -42,10 +42,10 @@ func (p Place) Problem(message, hint string) Problem {
 			if p.Width == 0 {
 				q.Width = quotedWidth([]rune(line), p.Column)
 			}
-			q.Source, q.caret = masked(line, p.Column, Mask)
+			q.Source, q.caret = masked(line, p.Column, p.File.maskOf(p.Line))
 		}
 		if line := p.File.Line(p.Line - 1); len(line) <= maxLine {
-			q.Before = Mask(line)
+			q.Before = p.File.maskOf(p.Line - 1)(line)
 		}
 	}
 	return q

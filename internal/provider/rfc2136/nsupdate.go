@@ -211,7 +211,7 @@ func (b *NSUpdate) outcome(m *dns.Msg, r *serverConn, c process.Command, out pro
 			return provider.ErrChanged
 		}
 	case rcode == dns.RcodeSuccess && updateUnanswered.Match(out.Stderr):
-		return r.unreachable(m, errors.New(provider.LastLine(out.Stderr)), true)
+		return r.unreachable(m, errors.New(provider.LastError(c, out)), true)
 	case rcode == dns.RcodeSuccess:
 		return why
 	}

@@ -60,6 +60,8 @@ type CheckExplanation struct {
 	Observe bool          `json:"observe,omitempty"`
 	Trial   bool          `json:"trial,omitempty"` // no endpoint has passed it yet, so down does not count
 	Verdict rota.Verdict  `json:"verdict"`
+
+	Variant int `json:"variant,omitempty" doc:"Numbers the targets of this reply that differ only in a hidden secret."`
 }
 
 // StepExplanation is one step of the selection: which endpoints it kept and which it dropped.
@@ -173,7 +175,7 @@ func (v *explainedService) explainCandidate(m selection.Candidate) EndpointExpla
 		for _, u := range e.Checks {
 			t := e.Target(u)
 			x.Checks = append(x.Checks, CheckExplanation{
-				Check: u.Check.Name, Target: t.ID, Asks: asks(u, t), Observe: u.Observe, Verdict: v.state.Verdict(t.ID), Trial: !u.Observe && v.state.Health().OnTrial(v.Name, u.Check),
+				Check: u.Check.ShownName(), Target: t.ID, Asks: asks(u, t), Observe: u.Observe, Verdict: v.state.Verdict(t.ID), Trial: !u.Observe && v.state.Health().OnTrial(v.Name, u.Check),
 			})
 		}
 	}
@@ -198,8 +200,8 @@ func (v *explainedService) describeTrials() string {
 	var names []string
 	for _, e := range v.Endpoints {
 		for _, u := range e.Checks {
-			if !u.Observe && !slices.Contains(names, u.Check.Name) && v.state.Health().OnTrial(v.Name, u.Check) {
-				names = append(names, u.Check.Name)
+			if !u.Observe && !slices.Contains(names, u.Check.ShownName()) && v.state.Health().OnTrial(v.Name, u.Check) {
+				names = append(names, u.Check.ShownName())
 			}
 		}
 		if len(v.state.Health().Trials(v.Name)) == len(names) {
@@ -245,9 +247,9 @@ func (v *explainedService) healthNow(e *rota.Endpoint, m selection.Candidate) ro
 // asks says what is asked of which address, for people.
 func asks(u rota.Use, t rota.Target) string {
 	if u.Unresolved() {
-		return strings.Replace(t.Check.Describe(), "{}", u.MonitorName.Short(), 1)
+		return strings.Replace(t.Check.Shown().Describe(), "{}", u.MonitorName.Short(), 1)
 	}
-	return strings.Replace(t.Check.Describe(), "{}", urlHost(t.Address), 1)
+	return strings.Replace(t.Check.Shown().Describe(), "{}", urlHost(t.Address), 1)
 }
 
 // checkName returns the name of a check, with its monitor.
@@ -255,14 +257,14 @@ func checkName(u rota.Use) string {
 	host := u.MonitorName.Short()
 	switch {
 	case !u.HasMonitor():
-		return u.Check.Name
+		return u.Check.ShownName()
 	case u.MonitorName == "":
 		host = urlHost(u.Monitor)
 	}
-	if strings.Contains(u.Check.Name, "://{}") {
-		return strings.Replace(u.Check.Name, "{}", host, 1)
+	if strings.Contains(u.Check.ShownName(), "://{}") {
+		return strings.Replace(u.Check.ShownName(), "{}", host, 1)
 	}
-	return u.Check.Name + " at " + host
+	return u.Check.ShownName() + " at " + host
 }
 
 // urlHost writes an address as the host of a URL.

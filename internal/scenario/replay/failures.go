@@ -27,7 +27,7 @@ func (r *replay) addFailures() error {
 			r.freezes = append(r.freezes, x.Event.At)
 		}
 		for _, v := range x.Event.Verdicts {
-			q := v.Target.Question()
+			q := v.Target.QuestionWithSecrets()
 			byQuestion[q] = append(byQuestion[q], verdict{Verdict: v, at: x.Event.At})
 		}
 	}
@@ -42,7 +42,7 @@ func (r *replay) addFailures() error {
 					continue
 				}
 				target := e.Target(u).ID // it changes with the timing, so that of a guessed definition may be another one
-				own := slices.DeleteFunc(slices.Clone(byQuestion[target.Question()]), func(x verdict) bool { return x.Target != target && !v.guessed })
+				own := slices.DeleteFunc(slices.Clone(byQuestion[target.QuestionWithSecrets()]), func(x verdict) bool { return x.Target != target && !v.guessed })
 				for _, x := range append([]verdict{r.verdictBefore(id, target, own)}, own...) {
 					x.check = len(checks)
 					all = append(all, x)

@@ -20,6 +20,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Command is a program to run.
@@ -145,7 +147,7 @@ func (t timeoutError) Is(target error) bool { return target == context.DeadlineE
 
 func (c Command) validate() error {
 	if len(c.Argv) == 0 || !filepath.IsAbs(c.Argv[0]) {
-		return fmt.Errorf("command %q: name the program by its absolute path", strings.Join(c.Argv, " "))
+		return fmt.Errorf("command %q: name the program by its absolute path", strings.Join(text.HideCommand(c.Argv), " "))
 	}
 	for _, s := range append(c.Env[:len(c.Env):len(c.Env)], c.Argv...) {
 		if strings.ContainsRune(s, 0) {

@@ -189,7 +189,10 @@ func HideHeader(name, value string) string {
 }
 
 // Hide returns a text with the secrets in all its URLs hidden. The ids of targets are such texts, and contain what checks send.
-func Hide(text string) string {
+// It also hides the arguments of commands in ids and in stored sentences.
+func Hide(text string) string { return hideStoredNames(hideURLs(text)) }
+
+func hideURLs(text string) string {
 	const mark = "://"
 	at := strings.Index(text, mark)
 	if at < 0 {
@@ -266,6 +269,7 @@ func blank(text string, from int) int {
 // hideFields hides secrets in the fields of an id after #: KEY="VALUE", separated by &. size is 0 if there are none.
 func hideFields(text string) (shown string, size int) {
 	var out strings.Builder
+	words := 0 // of the command
 	for size < len(text) && (text[size] == '#' && size == 0 || text[size] == '&' && size > 0) {
 		from := size + 1
 		for from < len(text) && (text[from] == '_' || 'a' <= text[from] && text[from] <= 'z' || '0' <= text[from] && text[from] <= '9') {
@@ -283,6 +287,10 @@ func hideFields(text string) (shown string, size int) {
 		switch key {
 		case "data", "send", "send_hex":
 			value = Hidden
+		case "command":
+			if words++; words > 1 {
+				value = Hidden
+			}
 		case "header":
 			if name, field, ok := strings.Cut(value, ": "); ok {
 				value = name + ": " + HideHeader(name, field)
@@ -290,7 +298,9 @@ func hideFields(text string) (shown string, size int) {
 		default:
 			value = Hide(value)
 		}
-		out.WriteString(text[size:from+1] + strconv.Quote(value))
+		if isLaterArgument := key == "command" && words > 2; !isLaterArgument { // as in HideCommand
+			out.WriteString(text[size:from+1] + strconv.Quote(value))
+		}
 		size = from + 1 + len(quoted)
 	}
 	return out.String(), size
