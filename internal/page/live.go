@@ -14,6 +14,13 @@ func (s *Site) live(w http.ResponseWriter, r *http.Request) {
 	s.api.Streams.Follow(w, r, s.changed.get)
 }
 
+// heartbeat sends the message of live once, for a browser whose stream is refused or buffered. It has a path of its own,
+// because a proxy may refuse the stream by its path. The reply is JSON, so that no proxy's own page is mistaken for it.
+func (s *Site) heartbeat(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(map[string]string{"fingerprint": s.changed.get(r)})
+}
+
 // fingerprint is another text whenever a page may have changed in more than its times.
 func (s *Site) fingerprint(r *http.Request) string {
 	h := fnv.New64a()

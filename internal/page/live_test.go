@@ -1,8 +1,10 @@
 package page
 
 import (
+	"encoding/json"
 	"net/http"
 	"regexp"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,6 +32,19 @@ func TestLiveFollowsNameServers(t *testing.T) {
 			t.Errorf("pages with a name server that is %s and %s count as the same", other, state)
 		}
 		pages[m[1]] = state
+	}
+}
+
+// A heartbeat has the fingerprint of the current page. Any other value would make a page at rest load again.
+func TestHeartbeatMatchesThePage(t *testing.T) {
+	_, h := siteWith(t, 1, func(*api.Options) {})
+	var beat struct{ Fingerprint string }
+	if err := json.Unmarshal(ask(h, http.MethodGet, "/heartbeat", nil).Body.Bytes(), &beat); err != nil {
+		t.Fatal(err)
+	}
+	page := ask(h, http.MethodGet, "/", nil).Body.String()
+	if !strings.Contains(page, `data-seen="`+beat.Fingerprint+`"`) {
+		t.Errorf("the page does not have the heartbeat's fingerprint %q", beat.Fingerprint)
 	}
 }
 

@@ -77,6 +77,7 @@ func Add(o Options) *Site {
 	s.api.Handle("GET /events", auth.AccessRead, s.events)
 	s.api.Handle("GET /incidents/{id}", auth.AccessRead, s.incident)
 	s.api.Handle("GET /live", auth.AccessRead, s.live)
+	s.api.Handle("GET /heartbeat", auth.AccessRead, s.heartbeat)
 	s.api.Handle("GET /badge/{name}", auth.AccessRead, s.badge)
 	s.api.Handle("GET /static/{name}", auth.AccessPublic, s.file)
 	s.api.Handle("GET /login", auth.AccessPublic, s.loginPage)

@@ -50,43 +50,58 @@ const plain = await open();
 await plain.getByRole("heading", {name: /names work$/}).waitFor();
 const embedded = await open("/?embed=1"), paused = await open(), hidden = await open(), silent = await open();
 const delayed = await open("/", {streamDelay: 2000}), withoutStream = await open("/", {streamStatus: 503});
+const buffered = await open("/", {streamDelay: 3_600_000}), silentWithoutStream = await open("/", {streamStatus: 503});
 await paused.getByLabel("Live").uncheck();
 await paused.locator("#note").getByText("not updated automatically").waitFor();
 await hide(hidden, true);
 
-// At rest, only the silent connection is a reason for a banner, and the heartbeat loads no page.
-await startCounting(silent);
-silent.relay.silent = true;
+// At rest, only a silent connection is a reason for a banner, and the heartbeat loads no page.
+await startCounting(silent, silentWithoutStream);
+silent.relay.silent = silentWithoutStream.relay.silent = true;
 const updatesBefore = plain.relay.updates;
 await sleep(16_000);
 await warns(silent, noAnswer, "a silent connection");
+await warns(silentWithoutStream, noAnswer, "a silent connection without a stream");
+await silentWithoutStream.close();
 await accessible(silent, "an outdated page");
 check(plain.relay.updates - updatesBefore <= 2, `a page at rest was loaded ${plain.relay.updates - updatesBefore} times`);
 silent.relay.silent = false;
 
-// A slow load, a refusal and a proxy's error are three different things.
+// A slow load, a refusal and a proxy's error are three different things. A load is also only slow if a proxy refuses or
+// buffers the stream.
 const slow = await open(), refused = await open(), failing = await open();
-slow.relay.pageDelay = 18_000;
+const slowPages = {slow, withoutStream, buffered};
+for (const page of Object.values(slowPages)) page.relay.pageDelay = 18_000;
 refused.relay.pageStatus = 401;
 failing.relay.pageStatus = 502;
 await ask("drain 127.0.0.21 --reason test");
-await startCounting(slow, refused, failing);
-await warns(refused, "sign in again", "a refusal");
-await warns(failing, noAnswer, "a proxy's error");
-await warns(slow, "takes long", "a slow load");
-slow.relay.pageDelay = refused.relay.pageStatus = failing.relay.pageStatus = 0;
-for (const [what, page] of Object.entries({slow, refused, failing, silent, delayed, withoutStream})) {
+await startCounting(...Object.values(slowPages), refused, failing);
+const warnsOfSlowLoad = async ([what, page]) => {
+  await page.locator("#lost").waitFor();
+  await neverBlamedRota(page, `a slow load, ${what}`);
+  await warns(page, "takes long", `a slow load, ${what}`);
+};
+await Promise.all([
+  warns(refused, "sign in again", "a refusal"),
+  warns(failing, noAnswer, "a proxy's error"),
+  ...Object.entries(slowPages).map(warnsOfSlowLoad),
+]);
+for (const page of Object.values(slowPages)) page.relay.pageDelay = 0;
+refused.relay.pageStatus = failing.relay.pageStatus = 0;
+for (const [what, page] of Object.entries({...slowPages, refused, failing, silent, delayed})) {
   await page.locator("#services .gets").getByText("127.0.0.23").last().waitFor();
   await recovers(page, what);
 }
-for (const [what, page] of Object.entries({plain, embedded, paused, hidden, slow, refused, delayed, withoutStream})) {
+for (const [what, page] of Object.entries({plain, embedded, paused, hidden, ...slowPages, refused, delayed})) {
   await neverBlamedRota(page, what);
 }
 await Promise.all([slow, refused, failing, silent, delayed].map(page => page.close()));
 
+buffered.relay.heartbeatStatus = 200; // the proxy's own page is no sign of rota
 await ask("stop the process");
-await startCounting(plain, embedded, withoutStream);
-for (const [what, page] of Object.entries({plain, embedded, withoutStream})) await warns(page, noAnswer, `a stopped process, ${what}`);
+const following = {plain, embedded, withoutStream, buffered};
+await startCounting(...Object.values(following));
+for (const [what, page] of Object.entries(following)) await warns(page, noAnswer, `a stopped process, ${what}`);
 await neverBlamedRota(paused, "paused");
 await neverBlamedRota(hidden, "hidden");
 await plain.getByLabel("Live").uncheck();
@@ -96,7 +111,7 @@ await startCounting(hidden);
 await hide(hidden, false);
 await warns(hidden, noAnswer, "a tab that is shown again");
 await ask("continue the process");
-for (const [what, page] of Object.entries({plain, embedded, withoutStream, hidden})) await recovers(page, what);
+for (const [what, page] of Object.entries({...following, hidden})) await recovers(page, what);
 
 // If only those who are signed in may read, the end of the session does not take away what somebody has typed.
 const editor = await open((await ask("login")).replace("http://127.0.0.1:8080", ""));

@@ -6,10 +6,16 @@ import {setTimeout as sleep} from "node:timers/promises";
 // The test changes the fields of the result: the delays in milliseconds, and the statuses that replace rota's replies.
 // While it is silent, all data is lost. Its streams stay dead afterwards, as behind a firewall that has forgotten them.
 export const startRelay = async () => {
-  const relay = {pageDelay: 0, streamDelay: 0, pageStatus: 0, streamStatus: 0, silent: false, posts: 0, updates: 0};
+  const relay = {
+    pageDelay: 0, streamDelay: 0, pageStatus: 0, streamStatus: 0, heartbeatStatus: 0, silent: false, posts: 0, updates: 0,
+  };
+  const faultsOf = url => {
+    if (url.startsWith("/live")) return {delay: relay.streamDelay, status: relay.streamStatus};
+    if (url.startsWith("/heartbeat")) return {delay: 0, status: relay.heartbeatStatus};
+    return {delay: relay.pageDelay, status: relay.pageStatus};
+  };
   const server = createServer((from, to) => {
-    const isStream = from.url.startsWith("/live");
-    const delay = isStream ? relay.streamDelay : relay.pageDelay, status = isStream ? relay.streamStatus : relay.pageStatus;
+    const {delay, status} = faultsOf(from.url);
     if (from.method == "POST") relay.posts++;
     if (from.headers["rota-update"]) relay.updates++;
     if (status) return to.writeHead(status, {"Content-Type": "text/html"}).end("<main>The proxy's own page</main>");

@@ -24,10 +24,9 @@ func TestPageStaysCurrent(t *testing.T) {
 }
 
 // TestPageSaysWhenOutdated checks in Chromium what open pages say when rota hangs, or their connection is silent or slow.
-// It runs alone, because a page without a heartbeat cannot tell a load of 5 seconds from a hang.
 func TestPageSaysWhenOutdated(t *testing.T) {
 	testhelp.Full(t)
-	testhelp.Alone(t)
+	t.Parallel()
 	browseManyServices(t, "outdated.mjs")
 }
 

@@ -135,7 +135,7 @@
   // Saying that the page is not current
 
   // These limits are in seconds. The stream repeats its message after at most 4 seconds (followBeat in the package api).
-  const reconnectAfter = 7, lostAfter = 12, slowAfter = 10, giveUpAfter = 30;
+  const beatEvery = 4, askAfter = 5, reconnectAfter = 7, lostAfter = 12, slowAfter = 10, giveUpAfter = 30;
   const outdated = " This page shows the last known state, which may be outdated.";
   const lost = {title: "No answer", text: "rota does not answer." + outdated};
   const slow = {title: "Outdated", text: "The update of this page takes long." + outdated};
@@ -143,6 +143,7 @@
 
   let stream = null;
   let silence = 0; // seconds since rota was last heard
+  let streamSilence = 0; // seconds since the stream's last message
   let waiting = 0; // seconds that the current load has taken
   let failure = null; // lasts until a load succeeds
   let leftParts = [], sessionEnded = false;
@@ -235,15 +236,30 @@
   });
 
   let seen = document.body.dataset.seen;
+  const hear = fingerprint => {
+    silence = 0;
+    if (fingerprint != seen || failure) refresh();
+    seen = fingerprint;
+  };
+
   const connect = () => {
     stream?.close();
     stream = new EventSource(changes);
     stream.onmessage = e => {
-      silence = 0;
-      if (e.data != seen || failure) refresh();
-      seen = e.data;
+      streamSilence = 0;
+      hear(e.data);
     };
     stream.onerror = refresh; // which finds out whether rota is away
+  };
+
+  // Without the stream, a slow load would look like a hang. This request costs rota little, so it is answered meanwhile.
+  const heartbeat = new URL(changes, location.href);
+  heartbeat.pathname = heartbeat.pathname.replace(/live$/, "heartbeat");
+  const askForHeartbeat = async () => {
+    const options = {cache: "no-store", redirect: "manual", signal: AbortSignal.timeout(lostAfter * 1000)};
+    // A failure needs no report of its own: the silence goes on, and the next load finds the cause.
+    const reply = await fetch(heartbeat, options).then(answer => answer.json()).catch(() => null);
+    if (stream && reply?.fingerprint) hear(reply.fingerprint);
   };
 
   // A page that nobody looks at needs no connection; browsers open only six to one server.
@@ -251,6 +267,7 @@
     stream?.close();
     stream = null;
     silence = 0;
+    streamSilence = 0;
     if (!document.hidden && (!live || find("input", live).checked)) connect();
     report();
   };
@@ -288,10 +305,13 @@
     if (seconds % 5 == 0) updateAges();
     if (!stream) return;
     silence++;
+    streamSilence++;
     if (running) waiting++;
     if (silence >= lostAfter) failure = lost;
-    // Only this connection may be dead, or rota or a proxy may refuse streams. Then the page goes on by these loads.
-    const isSilent = silence % reconnectAfter == 0;
+    // Only this connection may be dead, or rota or a proxy may refuse streams. Then the page goes on by single requests.
+    const overdue = streamSilence - askAfter;
+    if (overdue >= 0 && overdue % beatEvery == 0) askForHeartbeat();
+    const isSilent = streamSilence % reconnectAfter == 0;
     if (isSilent) connect();
     const isDue = isSilent || seconds % secondsBetweenLoads() == 0 || leftParts.some(part => !isInUse(part));
     if (isDue && !running) refresh();
