@@ -51,3 +51,21 @@ func TestObservedFailureEndsShift(t *testing.T) {
 	observe(rota.Up)
 	n.want(1, "Duration: 5m\n")
 }
+
+// The state has the whole name of the check that ended a shift, and receivers get a problem as it is written.
+func TestFailedShiftShowsNoArguments(t *testing.T) {
+	n := newNight(t)
+	spec := n.State().Spec()
+	e := &spec.Services[0].Endpoints[2]
+	check := rota.Check{Kind: rota.KindExec, Command: []string{"check_db", "-p", "hush"}, Timing: rota.DefaultTiming()}
+	check.Name = check.Describe()
+	observing := rota.Use{Check: &check, Observe: true}
+	e.Checks = []rota.Use{e.Checks[0], observing}
+	n.Must(t, state.Event{At: n.now(), Kind: state.EventSpec, Spec: &spec})
+	n.shiftToStandby()
+
+	failure := rota.Verdict{Target: e.Target(observing).ID, Status: rota.Down}
+	n.Must(t, state.Event{At: n.now(), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{failure}})
+	n.wait(time.Minute)
+	n.want(1, "failed the check exec check_db ***. The shift does not resume")
+}

@@ -66,7 +66,7 @@ func (in *situation) shiftProblems(services iter.Seq[*rota.Service]) (out []Find
 			Kind: problemAborted, Subject: name, Service: name, Since: x.Ended,
 			Next: state.ShiftBackCommand(svc.Name), Ends: true,
 		}
-		p.addCause(sentence(x.Summary()))
+		p.addCause(sentence(text.Hide(x.Summary()))) // it names a check with its secrets, and receivers get the text as it is
 		p.addEffect("The shift does not resume by itself. " + sentence(clientsGetText(in.view, svc.Name)))
 		p.addText("The shift was ordered by " + x.Author + inQuotes(x.Reason) + ". Now `--back` only ends this warning.")
 		out = append(out, Finding{Problem: p, shift: x})
