@@ -266,7 +266,7 @@ func TestLargeConfigurations(t *testing.T) {
 // The time to read addresses to listen on grows with their number, not with its square. Ten times as many would then take a hundred times as long.
 func TestManyListeners(t *testing.T) {
 	testhelp.Full(t)
-	testhelp.Alone(t)
+	testhelp.NoRace(t)
 	read := func(n int) time.Duration {
 		var b strings.Builder
 		for i := range n {

@@ -262,12 +262,9 @@ func TestStaleWriter(t *testing.T) {
 var wan = flag.Duration("wan", 40*time.Second, "how long TestSlowAndLossy goes on")
 
 // L14: the leader stays the same while all connections between nodes are slow and lose packets.
-//
-// This process delays the packets. If it stands still, all connections are cut at once, and the leader is right to step down. So the test does not run beside
-// others, and a run in which the delay was doubled is repeated if the leader has changed.
 func TestSlowAndLossy(t *testing.T) {
 	testhelp.Full(t)
-	testhelp.Alone(t)
+	t.Parallel()
 	const delay = 150 * time.Millisecond
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	for i, a := range c.nodes {
@@ -279,23 +276,19 @@ func TestSlowAndLossy(t *testing.T) {
 	time.Sleep(several) // messages from before may still cause an election
 	w := c.write(c.endpoints[1])
 	c.hold(c.all...)
-	for run := 1; ; run++ {
-		before, err := c.leader().status()
-		if err != nil {
-			t.Fatal(err)
-		}
-		for end := time.Now().Add(*wan); time.Now().Before(end); {
-			w.progress("writes are taken over a slow way")
-		}
-		after, err := c.leader().status()
-		if err == nil && after.Term == before.Term && after.Leader == before.Leader {
-			break
-		}
-		late := c.slow.extraDelay()
-		t.Logf("in %v the leader changed from %s (term %d) to %s (term %d); packets were up to %v late: %v", *wan, before.Leader, before.Term, after.Leader, after.Term, late, err)
-		if late < delay || run == 4 {
-			t.FailNow()
-		}
+	before, err := c.leader().status()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for end := time.Now().Add(*wan); time.Now().Before(end); {
+		w.progress("writes are taken over a slow way")
+	}
+	after, err := c.leader().status()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if after.Term != before.Term || after.Leader != before.Leader {
+		t.Fatalf("in %v the leader changed from %s (term %d) to %s (term %d)", *wan, before.Leader, before.Term, after.Leader, after.Term)
 	}
 	c.hold()
 	c.endpoints[0].kill()

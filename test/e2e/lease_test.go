@@ -363,11 +363,7 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2]}, mail.example.t
 	takesOrder(standbys[0])
 	at := netip.MustParseAddrPort(standbys[0].dns)
 	authority := peers.StartPebble(t, at)
-	eventually(t, "lego gets a certificate", func() bool { // on a busy machine an update may take longer than lego waits
-		_, err := authority.TryLego(t, at, key, "example.test")
-		t.Log(err)
-		return err == nil
-	})
+	authority.Lego(t, at, key, "example.test")
 
 	const own = "www.example.test/192.0.2.1"
 	for _, c := range []struct {

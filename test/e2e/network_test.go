@@ -226,8 +226,7 @@ type delayer struct {
 
 	mu     sync.Mutex // guards what follows
 	delays map[[2]netip.Prefix]lag
-	held   list.List     // of heldPacket, in the order of their time
-	late   time.Duration // the most by which a packet was returned after its time
+	held   list.List // of heldPacket, in the order of their time
 	wake   chan struct{}
 	random *rand.Rand
 }
@@ -274,15 +273,6 @@ func (r *delayer) set(delays map[[2]netip.Prefix]lag) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.delays = delays
-}
-
-// extraDelay returns how much a busy machine has added to the delay of a packet, at most, since the last call.
-func (r *delayer) extraDelay() time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	late := r.late
-	r.late = 0
-	return late
 }
 
 // take reads packets to delay.
@@ -336,7 +326,6 @@ func (r *delayer) give(ended chan struct{}) {
 				break
 			}
 			r.held.Remove(e)
-			r.late = max(r.late, -wait)
 			wait = time.Hour
 			_, _ = r.tun.Write(p.wire) // a failed write is a lost packet
 		}

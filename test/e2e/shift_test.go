@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // The TTL of 0 makes Unbound ask again for each query, as many resolvers would over a longer time.
@@ -54,9 +55,9 @@ func shiftedClients(t *testing.T, server, name string, secure bool, count int, n
 		if network != nil {
 			m.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: 24, Address: network(i)}}
 		}
-		in, err := dns.Exchange(m, server)
-		if err != nil { // a busy machine
-			eventually(t, "an answer", func() bool { in, err = dns.Exchange(m, server); return err == nil })
+		in, _, err := (&dns.Client{Timeout: timeouts.Patient}).Exchange(m, server)
+		if err != nil {
+			t.Fatal(err)
 		}
 		answer := fmt.Sprint(in.Answer)
 		atAms, atFra := strings.Contains(answer, "192.0.2."), strings.Contains(answer, "198.51.100.")

@@ -36,10 +36,10 @@ type twoClusters struct {
 
 const shopName = "shop.example.org"
 
-// TestTwoClusters runs the commands of docs/guides/two-clusters.md. It does not run beside other tests, because two clusters keep two processors busy.
+// TestTwoClusters runs the commands of docs/guides/two-clusters.md.
 func TestTwoClusters(t *testing.T) {
 	testhelp.Full(t)
-	testhelp.Alone(t)
+	t.Parallel()
 	c := startTwoClusters(t)
 	for _, command := range c.commands("Set up both clusters") {
 		c.run(command)

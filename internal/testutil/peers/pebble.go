@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // Pebble is a running certificate authority for ACME.
@@ -56,23 +58,18 @@ func StartPebble(t testing.TB, nameServer netip.AddrPort) *Pebble {
 // Lego gets a certificate for name and *.name with lego, which sends its updates and all its queries to server.
 func (p *Pebble) Lego(t testing.TB, server netip.AddrPort, key Key, name string) *x509.Certificate {
 	t.Helper()
-	c, err := p.TryLego(t, server, key, name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// TryLego is Lego that returns the error.
-func (p *Pebble) TryLego(t testing.TB, server netip.AddrPort, key Key, name string) (*x509.Certificate, error) {
-	t.Helper()
 	cmd := exec.Command(Program(t, "lego", "lego"), "--server", p.Directory, "--path", ".", "--accept-tos", "--email", "ops@example.test",
 		"--dns", "rfc2136", "--dns.resolvers", server.String(), "--dns.disable-cp", "-d", name, "-d", "*."+name, "run")
 	cmd.Dir, cmd.Env = t.TempDir(), []string{
 		"LEGO_CA_CERTIFICATES=" + p.CAFile, "RFC2136_NAMESERVER=" + server.String(), "RFC2136_SEQUENCE_INTERVAL=0", "RFC2136_POLLING_INTERVAL=0",
 		"RFC2136_TSIG_KEY=" + key.Name, "RFC2136_TSIG_SECRET=" + key.Secret, "RFC2136_TSIG_ALGORITHM=hmac-sha256.",
+		fmt.Sprint("RFC2136_DNS_TIMEOUT=", timeouts.Patient.Seconds()),
 	}
-	return certificateFrom(cmd, "certificates/"+name+".crt", "certificates/"+name+".key")
+	c, err := certificateFrom(cmd, "certificates/"+name+".crt", "certificates/"+name+".key")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
 }
 
 // Certbot is Lego with certbot.
