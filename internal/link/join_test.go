@@ -18,7 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/testutil/timeouts"
+	"github.com/rota-dns/rota/internal/testutil/sim"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
@@ -542,22 +542,24 @@ func FuzzJoin(f *testing.F) {
 
 // The connection opens, but large packets are lost.
 func TestJoinWithSmallMTU(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	timeouts.Grow(t, func(timeout time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), timeout)
-		defer cancel()
-		_, err := joinAt(ctx, nil, l.Addr().String(), Token{}, nil)
-		if err == nil || !strings.Contains(err.Error(), "path MTU") || !strings.Contains(err.Error(), "`ping -c 3 -M do -s 1472 127.0.0.1`") {
-			return fmt.Errorf("no advice about the MTU in %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Second) }) // until the ends of connections have arrived
+		const address = "192.0.2.1:3648"
+		network := sim.NewNetwork(1)
+		member, newcomer := network.Process("192.0.2.1"), network.Process("192.0.2.2")
+		l, err := member.Listen(t.Context(), "tcp", address)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		defer l.Close()
+		_, err = joinAt(t.Context(), newcomer, address, Token{}, nil)
+		const ping = "`ping -c 3 -M do -s 1472 192.0.2.1`"
+		if err == nil || !strings.Contains(err.Error(), "path MTU") || !strings.Contains(err.Error(), ping) {
+			t.Errorf("no advice about the MTU in %v", err)
+		}
+		l.Close()
+		if _, err = joinAt(t.Context(), newcomer, address, Token{}, nil); err == nil || strings.Contains(err.Error(), "MTU") {
+			t.Errorf("where nobody listens: %v", err)
+		}
 	})
-	l.Close()
-	if _, err = joinAt(t.Context(), nil, l.Addr().String(), Token{}, nil); err == nil || strings.Contains(err.Error(), "MTU") {
-		t.Errorf("where nobody listens: %v", err)
-	}
 }

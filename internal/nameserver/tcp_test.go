@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -117,7 +116,7 @@ func TestTCPSlow(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	s, addr := startWith(timeouts.Short)
+	s, addr := startWith(100 * time.Millisecond) // nothing has to succeed within this time
 	ended := func(what string, send []byte) {
 		t.Helper()
 		c := dialTCP(t, addr)
@@ -140,22 +139,19 @@ func TestTCPSlow(t *testing.T) {
 	}
 
 	queries := bytes.Repeat(frame(packed(t, "example.org.", dns.TypeSOA)), 1000)
-	timeouts.Grow(t, func(timeout time.Duration) error { // a slow client is closed for its silence instead
-		s, addr := startWith(timeout)
-		deaf := dialTCP(t, addr)
-		deaf.SetReadBuffer(4096)
-		for err := error(nil); err == nil; { // ends when the server gives up
-			_, err = deaf.Write(queries)
-			if errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatal("a client that never reads is never given up")
-			}
+	s, addr = startWith(timeouts.Short)
+	deaf := dialTCP(t, addr)
+	deaf.SetReadBuffer(4096)
+	for err := error(nil); err == nil; { // ends when the server gives up
+		_, err = deaf.Write(queries)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatal("a client that never reads is never given up")
 		}
-		testhelp.Until(t, "the connection has ended", func() bool { return s.conns.open() == 0 })
-		if got := s.Stats().SendErrors["tcp"]; got != 1 {
-			return fmt.Errorf("%d connections with answers that were not sent are counted, want 1", got)
-		}
-		return nil
-	})
+	}
+	testhelp.Until(t, "the connection has ended", func() bool { return s.conns.open() == 0 })
+	if got := s.Stats().SendErrors["tcp"]; got != 1 {
+		t.Errorf("%d connections with answers that were not sent are counted, want 1", got)
+	}
 }
 
 // TestTCPLimits: each client has a maximum number of connections, unless it is exempt, and new ones replace idle ones.

@@ -22,6 +22,7 @@ func says(text string) func(net.Conn) {
 }
 
 func TestAgentCheck(t *testing.T) {
+	t.Parallel()
 	long := strings.Repeat("x", maxAgentLine)
 	short := rota.Timing{Timeout: hasty}
 	for _, c := range []struct {
@@ -59,9 +60,9 @@ func TestAgentCheck(t *testing.T) {
 		{"NUL", says("up\x00\n"), rota.Check{}, "unknown exporter: agent: its line has a NUL byte"},
 		{"endless", flood("", "down "), rota.Check{Send: "\r\n"}, fmt.Sprintf("unknown exporter: agent: no end of line in its first %d bytes", maxAgentLine)},
 		{"closes", func(net.Conn) {}, rota.Check{}, "unknown exporter: answer: closed by the target"},
-		{"silent", silent, rota.Check{Timing: short}, "unknown exporter: answer: not done within 100ms"},
-		{"silent is down", silent, rota.Check{Timing: short, OnError: rota.Down}, "down timeout: answer: not done within 100ms"},
-		{"drips", drip("", "u"), rota.Check{Send: "\r\n", Timing: short}, "unknown exporter: answer: not done within 100ms"},
+		{"silent", silent, rota.Check{Timing: short}, "unknown exporter: answer: not done within 1s"},
+		{"silent is down", silent, rota.Check{Timing: short, OnError: rota.Down}, "down timeout: answer: not done within 1s"},
+		{"drips", drip("", "u"), rota.Check{Send: "\r\n", Timing: short}, "unknown exporter: answer: not done within 1s"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

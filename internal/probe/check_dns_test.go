@@ -11,7 +11,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/miekg/dns"
 
@@ -92,6 +91,7 @@ func readFrame(c net.Conn) []byte {
 func frame(b []byte) []byte { return append(binary.BigEndian.AppendUint16(nil, uint16(len(b))), b...) }
 
 func TestDNS(t *testing.T) {
+	t.Parallel()
 	const www = "www.example.org."
 	records := []string{www + " 30 IN A 192.0.2.2", www + " 30 IN A 192.0.2.1"}
 	truncate := func(m *dns.Msg) { m.Truncated, m.Answer = true, nil }
@@ -115,7 +115,7 @@ func TestDNS(t *testing.T) {
 	cut := with(truncate)
 	whole := stream(func(c net.Conn, q []byte) { _, _ = c.Write(frame(replyTo(t, q, nil, records...))) })
 	ignored := func(why string) string {
-		return "down protocol: answer: none that fits within 100ms; 2 ignored, the last " + why
+		return "down protocol: answer: none that fits within 1s; 2 ignored, the last " + why
 	}
 	for _, c := range []struct {
 		name   string
@@ -136,7 +136,7 @@ func TestDNS(t *testing.T) {
 		{"NXDOMAIN", with(rcode(dns.RcodeNameError)), nil, rota.Check{RCode: "NOERROR,REFUSED"}, "down dns: answered NXDOMAIN, want NOERROR or REFUSED"},
 		{"unknown code", with(rcode(14)), nil, rota.Check{}, "down dns: answered RCODE14, want NOERROR"},
 		{"other case", with(func(m *dns.Msg) { m.Question[0].Name = "WwW.eXample.ORG." }, records...), nil, rota.Check{}, "up ok: answered NOERROR, 2 records"},
-		{"silent", func([]byte, net.Addr, reply) {}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
+		{"silent", func([]byte, net.Addr, reply) {}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 1s"},
 		{"other id", bad(func(b []byte) []byte { b[1]++; return b }), nil, rota.Check{Timing: short}, ignored("has another id")},
 		{"other name", with(func(m *dns.Msg) { m.Question[0].Name = "db.example.org." }), nil, rota.Check{Timing: short}, ignored("answers another question, with NOERROR")},
 		{"other type", with(func(m *dns.Msg) { m.Question[0].Qtype = dns.TypeAAAA }), nil, rota.Check{Timing: short}, ignored("answers another question, with NOERROR")},
@@ -203,7 +203,7 @@ func TestDNS(t *testing.T) {
 				_, _ = c.WriteTo(replyTo(t, q, nil, records...), from)
 				c.Close()
 			}
-		}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
+		}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 1s"},
 		{"truncated", cut, whole, rota.Check{Expect: `192\.0\.2\.2`}, "up ok: answered NOERROR, 2 records"},
 		{"truncated in a record", bad(func(b []byte) []byte { b[2] |= 2; return b[:len(b)-3] }), whole, rota.Check{}, "up ok: answered NOERROR, 2 records"},
 		{"truncated, no tcp", cut, nil, rota.Check{}, "down refused: connect: refused"},
@@ -214,11 +214,11 @@ func TestDNS(t *testing.T) {
 		{"tcp truncated", good, stream(func(c net.Conn, q []byte) { _, _ = c.Write(frame(replyTo(t, q, truncate))) }), rota.Check{Transport: "tcp"}, "down protocol: answer: cut off (TC) although it came by TCP"},
 		{"tcp, other id", good, stream(func(c net.Conn, q []byte) { q[0]++; _, _ = c.Write(frame(replyTo(t, q, nil))) }), rota.Check{Transport: "tcp"}, "down protocol: answer: it has another id"},
 		{"tcp, nothing", good, stream(func(c net.Conn, _ []byte) { _, _ = c.Write(frame(nil)) }), rota.Check{Transport: "tcp"}, "down protocol: answer: it has 0 bytes"},
-		{"tcp, not dns", good, answers("HTTP/1.1 400 Bad Request\r\n\r\n"), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 100ms"},
-		{"tcp silent", good, silent, rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 100ms"},
+		{"tcp, not dns", good, answers("HTTP/1.1 400 Bad Request\r\n\r\n"), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 1s"},
+		{"tcp silent", good, silent, rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 1s"},
 		{"tcp drips", good, stream(func(c net.Conn, _ []byte) {
 			dripTo(c, "\xff\xff", "x") // the longest possible message
-		}), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 100ms"},
+		}), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 1s"},
 		{"tcp, many", good, stream(func(c net.Conn, q []byte) {
 			// 4,000 records whose names point to the longest possible name: 64 KiB that become megabytes as text.
 			m := replyTo(t, q, nil)[:len(q)-11] // without the OPT record
@@ -303,6 +303,7 @@ func TestDNSSilent(t *testing.T) {
 
 // TestDNSPeers asks real name servers.
 func TestDNSPeers(t *testing.T) {
+	t.Parallel()
 	for _, kind := range peers.Kinds() {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
@@ -334,11 +335,7 @@ func TestDNSPeers(t *testing.T) {
 			}
 			s.Signal(syscall.SIGSTOP)
 			stopped := dns("www.example.org.", func(c *rota.Check) { c.Timeout = hasty })
-			for deadline := time.Now().Add(patient); verdict(ask(t, Options{}, at, stopped)) != "down timeout: answer: not done within 100ms"; {
-				if time.Now().After(deadline) {
-					t.Fatal("a name server that is stopped is not seen as that")
-				}
-			}
+			expect(t, Options{}, at, stopped, "down timeout: answer: not done within 1s")
 			s.Signal(syscall.SIGCONT)
 			expect(t, Options{}, at, dns("www.example.org."), "up ok: answered NOERROR, 1 record")
 			s.Kill()

@@ -67,6 +67,7 @@ func (hanging) Check(ctx context.Context, _ *grpc_health_v1.HealthCheckRequest) 
 }
 
 func TestGRPC(t *testing.T) {
+	t.Parallel()
 	states := map[string]grpc_health_v1.HealthCheckResponse_ServingStatus{
 		"": grpc_health_v1.HealthCheckResponse_SERVING, "shop.Cart": grpc_health_v1.HealthCheckResponse_SERVING,
 		"shop.Stock": grpc_health_v1.HealthCheckResponse_NOT_SERVING, "new": grpc_health_v1.HealthCheckResponse_UNKNOWN, "later": 7,
@@ -85,7 +86,7 @@ func TestGRPC(t *testing.T) {
 	expect(t, Options{}, grpcServer(t, func(*grpc.Server) {}), check(""), "down protocol: the server does not implement grpc.health.v1.Health: unknown service grpc.health.v1.Health")
 	hung := check("")
 	hung.Timing = rota.Timing{Timeout: hasty}
-	expect(t, Options{}, grpcServer(t, func(s *grpc.Server) { grpc_health_v1.RegisterHealthServer(s, hanging{}) }), hung, "down timeout: answer: not done within 100ms")
+	expect(t, Options{}, grpcServer(t, func(s *grpc.Server) { grpc_health_v1.RegisterHealthServer(s, hanging{}) }), hung, "down timeout: answer: not done within 1s")
 	long := check(strings.Repeat("x", maxService+1))
 	expect(t, Options{}, at, long, "unknown : the check cannot run: service: want at most 255 bytes of text")
 }
@@ -222,6 +223,7 @@ func serving(c net.Conn) {
 }
 
 func TestGRPCHostile(t *testing.T) {
+	t.Parallel()
 	short := rota.Timing{Timeout: hasty}
 	headers := func(f *http2.Framer, block []byte, end bool) {
 		_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: block, EndHeaders: true, EndStream: end})
@@ -316,8 +318,8 @@ func TestGRPCHostile(t *testing.T) {
 		{"junk", says(strings.Repeat("\x00\x00\x04\x00\x00\x00\x00\x00\x00abcd", 10)), rota.Check{}, "down protocol: answer: the target does not speak HTTP/2"},
 		{"HTTP/1", answers("HTTP/1.1 400 Bad Request\r\n\r\n"), rota.Check{}, "down protocol: answer: the target does not speak HTTP/2"},
 		{"closes", func(net.Conn) {}, rota.Check{}, "down reset: "},
-		{"silent", silent, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
-		{"silent after its head", h2(func(f *http2.Framer, block func(...string) []byte) { headers(f, block(ok...), false) }), rota.Check{Timing: short}, "down timeout: body: not done within 100ms"},
+		{"silent", silent, rota.Check{Timing: short}, "down timeout: answer: not done within 1s"},
+		{"silent after its head", h2(func(f *http2.Framer, block func(...string) []byte) { headers(f, block(ok...), false) }), rota.Check{Timing: short}, "down timeout: body: not done within 1s"},
 		{"drips", func(c net.Conn) {
 			_ = http2.NewFramer(c, nil).WriteSettings()
 			for i := 0; ; i++ {
@@ -326,7 +328,7 @@ func TestGRPCHostile(t *testing.T) {
 				}
 				time.Sleep(5 * time.Millisecond)
 			}
-		}, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
+		}, rota.Check{Timing: short}, "down timeout: answer: not done within 1s"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -92,6 +93,8 @@ func TestHTTP2(t *testing.T) {
 		}
 	}
 	o := Options{Roots: ca.roots, UserAgent: "rota/test", Secret: places(map[rota.SecretSource]string{"file:/t": "s3cret"})}
+	var waiting sync.WaitGroup // the probes that wait for their timeout
+	defer waiting.Wait()
 	for kind, at := range map[rota.Kind]netip.AddrPort{rota.KindHTTPS: web(t, conf, true, handler), rota.KindHTTP: web(t, nil, false, handler)} {
 		for _, c := range []struct {
 			path  string
@@ -109,12 +112,16 @@ func TestHTTP2(t *testing.T) {
 			{"/big", rota.Check{MaxBody: rota.LimitMaxBody}, "up ok: status 200"},
 			{"/endless", rota.Check{}, "up ok: status 200"},
 			{"/stream", rota.Check{MaxBody: rota.NoBody}, "up ok: status 200"},
-			{"/stream", rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: body: not done within 100ms"},
-			{"/never", rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: answer: not done within 100ms"},
+			{"/stream", rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: body: not done within 1s"},
+			{"/never", rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: answer: not done within 1s"},
 		} {
 			c.check.Kind, c.check.Path, c.check.HTTP2 = kind, c.path, true
 			if kind == rota.KindHTTPS {
 				c.check.Host = "www.example.org"
+			}
+			if c.check.Timeout == hasty {
+				waiting.Go(func() { expect(t, o, at, c.check, c.want) })
+				continue
 			}
 			tr := expect(t, o, at, c.check, c.want)
 			if c.path == "/big" && c.check.MaxBody == rota.LimitMaxBody && tr.ReceivedSize != 40*64<<10 {
@@ -202,6 +209,7 @@ func frames(f func(w *http2.Framer, raw io.Writer) (last bool)) func(net.Conn) {
 
 // TestHTTP2Hostile has servers that send wrong or endless frames.
 func TestHTTP2Hostile(t *testing.T) {
+	t.Parallel()
 	head := func(w *http2.Framer, end bool, fields ...string) {
 		_ = w.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: packed(append([]string{":status", "200"}, fields...)...), EndHeaders: true, EndStream: end})
 	}
@@ -211,7 +219,7 @@ func TestHTTP2Hostile(t *testing.T) {
 	}
 	slowly := func(write func() error) {
 		for write() == nil {
-			time.Sleep(5 * time.Millisecond)
+			time.Sleep(hasty / 20) // so that the timeout comes long before the limit of frames
 		}
 	}
 	short := rota.Timing{Timeout: hasty}
@@ -229,7 +237,7 @@ func TestHTTP2Hostile(t *testing.T) {
 		}, rota.Check{Body: "^ok$"}, "up ok: status 200"},
 		{"closing after it", func(w *http2.Framer, _ io.Writer) { _ = w.WriteGoAway(1, 0, nil); head(w, true) }, rota.Check{}, "up ok: status 200"},
 		{"only settings", func(*http2.Framer, io.Writer) {}, rota.Check{}, "down protocol: answer: cut off in the head"},
-		{"silent", func(*http2.Framer, io.Writer) {}, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
+		{"silent", func(*http2.Framer, io.Writer) {}, rota.Check{Timing: short}, "down timeout: answer: not done within 1s"},
 		{"settings flood", func(w *http2.Framer, _ io.Writer) { ever(func() error { return w.WriteSettings() }) }, rota.Check{}, "down protocol: answer: more than 256 frames without data"},
 		{"ping flood", func(w *http2.Framer, _ io.Writer) { ever(func() error { return w.WritePing(false, [8]byte{}) }) }, rota.Check{}, "down protocol: answer: more than 256 frames without data"},
 		{"window flood", func(w *http2.Framer, _ io.Writer) { ever(func() error { return w.WriteWindowUpdate(1, 1) }) }, rota.Check{}, "down protocol: answer: more than 256 frames without data"},
@@ -314,15 +322,15 @@ func TestHTTP2Hostile(t *testing.T) {
 			head(w, false)
 			ever(func() error { return w.WriteData(1, false, make([]byte, 10_000)) })
 		}, rota.Check{}, "up ok: status 200"},
-		{"drips settings", func(w *http2.Framer, _ io.Writer) { slowly(func() error { return w.WriteSettings() }) }, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
+		{"drips settings", func(w *http2.Framer, _ io.Writer) { slowly(func() error { return w.WriteSettings() }) }, rota.Check{Timing: short}, "down timeout: answer: not done within 1s"},
 		{"drips a head", func(w *http2.Framer, raw io.Writer) {
 			_, _ = raw.Write([]byte{0, 0x40, 0, 1, 4, 0, 0, 0, 1})
 			slowly(func() error { _, err := raw.Write([]byte{0}); return err })
-		}, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
+		}, rota.Check{Timing: short}, "down timeout: answer: not done within 1s"},
 		{"drips a body", func(w *http2.Framer, _ io.Writer) {
 			head(w, false)
 			slowly(func() error { return w.WriteData(1, false, []byte("x")) })
-		}, rota.Check{Timing: short}, "down timeout: body: not done within 100ms"},
+		}, rota.Check{Timing: short}, "down timeout: body: not done within 1s"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -39,6 +39,7 @@ func writePair(t *testing.T, dir, name string, c tls.Certificate) {
 
 // TestNginx probes a real nginx on loopback: healthy, status 500, slow, expired, wrong name, stopped, killed.
 func TestNginx(t *testing.T) {
+	t.Parallel()
 	dir, ca, now := t.TempDir(), newAuthority(t), time.Now()
 	writePair(t, dir, "good", ca.issue(t, now.Add(-time.Hour), now.Add(time.Hour)))
 	writePair(t, dir, "old", ca.issue(t, now.Add(-48*time.Hour), now.Add(-24*time.Hour)))
@@ -108,7 +109,7 @@ http {
 	expect(t, o, at(plain), body, "up ok: status 200")
 	expect(t, o, at(plain), http("/500"), "down status: status 500, want 200-399")
 	expect(t, o, at(plain), http("/none"), "down status: status 404, want 200-399")
-	expect(t, o, at(plain), slow, "down timeout: body: not done within 100ms")
+	expect(t, o, at(plain), slow, "down timeout: body: not done within 1s")
 	expect(t, o, at(good), named("www.example.org"), "up ok: status 200")
 	expect(t, o, at(good), named("db.example.org"), "down certificate: certificate is for www.example.org, 127.0.0.1, not db.example.org")
 	expect(t, o, at(old), named("www.example.org"), "down certificate: certificate expired "+now.Add(-24*time.Hour).UTC().Format(time.DateOnly))
@@ -124,7 +125,7 @@ http {
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, o, at(plain), stopped, "down timeout: answer: not done within 100ms")
+	expect(t, o, at(plain), stopped, "down timeout: answer: not done within 1s")
 	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
@@ -166,6 +167,7 @@ func becomeUp(t *testing.T, ts []rota.Target) {
 // TestNginxHTTP2 probes a real nginx over HTTP/2, with and without TLS and client certificate. Then nginx gets a new
 // certificate.
 func TestNginxHTTP2(t *testing.T) {
+	t.Parallel()
 	dir, ca, now := t.TempDir(), newAuthority(t), time.Now()
 	writePair(t, dir, "good", ca.issue(t, now.Add(-time.Hour), now.Add(time.Hour)))
 	writePair(t, dir, "ours", ca.issue(t, now.Add(-time.Hour), now.Add(time.Hour)))
@@ -229,7 +231,7 @@ http {
 	expect(t, o, secure, stranger, "down status: status 401, want 200-399")
 	expect(t, o, secure, page("/drain"), "draining said: status 503 with Rota-Drain: 1")
 	expect(t, o, secure, page("/none"), "down status: status 404, want 200-399")
-	expect(t, o, secure, slow, "down timeout: body: not done within 100ms")
+	expect(t, o, secure, slow, "down timeout: body: not done within 1s")
 	expect(t, o, secure, post, "down status: status 413, want 200-399")
 	if tr := expect(t, o, secure, big, "up ok: status 200"); tr.ReceivedSize != 1_100_000 {
 		t.Errorf("%d bytes came", tr.ReceivedSize)

@@ -79,7 +79,10 @@ func TestChecksWithOtherNamesAreCompiledOnce(t *testing.T) {
 }
 
 // Without a limit for the body the probe ends after the head, whatever follows, and closes the connection.
-func TestHTTPWithoutBody(t *testing.T) { bothWays(t, testHTTPWithoutBody) }
+func TestHTTPWithoutBody(t *testing.T) {
+	t.Parallel()
+	bothWays(t, testHTTPWithoutBody)
+}
 
 func testHTTPWithoutBody(t *testing.T) {
 	check := rota.Check{Kind: rota.KindHTTP, MaxBody: rota.NoBody}
@@ -91,7 +94,7 @@ func testHTTPWithoutBody(t *testing.T) {
 		{"HTTP/1.1 500 Oops\r\n\r\n", "down status: status 500, want 200-399"},
 		{"HTTP/1.1 200 OK\r\nRota-Drain: 1\r\n\r\n", "draining said: status 200 with Rota-Drain: 1"},
 	} {
-		ended := make(chan struct{}, 8) // probes are repeated on a busy machine
+		ended := make(chan struct{}, 1)
 		at := serve(t, func(conn net.Conn) {
 			readHead(conn)
 			_, _ = io.WriteString(conn, c.head)
@@ -107,7 +110,7 @@ func testHTTPWithoutBody(t *testing.T) {
 		_, _ = conn.Read(make([]byte, 1))
 	})
 	check.Timeout = hasty
-	expect(t, Options{}, at, check, "down timeout: answer: not done within 100ms")
+	expect(t, Options{}, at, check, "down timeout: answer: not done within 1s")
 }
 
 // A trace of Once shows an unexpected body, without credentials. Traces in the history have only the head.
@@ -405,7 +408,10 @@ func TestLargeResponsesAreOffloaded(t *testing.T) {
 }
 
 // TestHTTP has servers that send slowly or without end, and other wrong answers.
-func TestHTTP(t *testing.T) { bothWays(t, testHTTP) }
+func TestHTTP(t *testing.T) {
+	t.Parallel()
+	bothWays(t, testHTTP)
+}
 
 func testHTTP(t *testing.T) {
 	const ok = "HTTP/1.1 200 OK\r\nX-Node: web1\r\nContent-Length: 11\r\n\r\nstatus: up\n"
@@ -413,7 +419,7 @@ func testHTTP(t *testing.T) {
 	z := gzip.NewWriter(&zipped)
 	_, _ = z.Write(bytes.Repeat([]byte("status: up\n"), 1<<20))
 	_ = z.Close()
-	late := func(phase string) string { return "down timeout: " + phase + ": not done within 100ms" }
+	late := func(phase string) string { return "down timeout: " + phase + ": not done within 1s" }
 	const wrongChunk = "down protocol: body: chunked body: a chunk has another size than it says, or does not say one"
 	for _, c := range []struct {
 		name   string

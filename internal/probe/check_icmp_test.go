@@ -15,6 +15,7 @@ import (
 )
 
 func TestPingLoopback(t *testing.T) {
+	t.Parallel()
 	needPing(t)
 	for _, addr := range []string{"127.0.0.1", "::1", "::ffff:127.0.0.1"} {
 		for _, count := range []int{1, 5} {

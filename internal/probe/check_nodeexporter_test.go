@@ -26,7 +26,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota/rule"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
-	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // okHead is the head of an exporter's answer that ends with the connection.
@@ -46,6 +45,7 @@ func exporterCheck(rs []rule.Rule) rota.Check {
 // Wrong pages of an exporter are no evidence against the machine, unless on_error of the check is down.
 func TestExporterHostile(t *testing.T) {
 	testhelp.Long(t)
+	t.Parallel()
 	bothWays(t, testExporterHostile)
 }
 
@@ -112,11 +112,11 @@ func testExporterHostile(t *testing.T) {
 		{"two lengths", answers(head("Content-Length: 5\r\nContent-Length: 6\r\n") + page), 0, "answer: "},
 		{"endless page", flood(okHead, "node_other 1\n"), 0, "page: larger than 4194304 bytes"},
 		{"endless comment lines", flood(okHead, "#\n"), 0, "page: larger than 4194304 bytes"},
-		{"drip without end", drip(okHead, "node_other 1\n"), hasty, "body: not done within 100ms"},
-		{"drip of the head", drip("HTTP/1.1 200 OK\r\n", "X-A: b\r\n"), hasty, "answer: not done within 100ms"},
+		{"drip without end", drip(okHead, "node_other 1\n"), hasty, "body: not done within 1s"},
+		{"drip of the head", drip("HTTP/1.1 200 OK\r\n", "X-A: b\r\n"), hasty, "answer: not done within 1s"},
 		{"head without end", flood("HTTP/1.1 200 OK\r\n", "X-A: b\r\n"), 0, "answer: head larger than 64 KiB"},
 		{"informational answers without end", flood("", "HTTP/1.1 100 Continue\r\n\r\n"), 0, "answer: more than 8 informational answers"},
-		{"silent", silent, hasty, "answer: not done within 100ms"},
+		{"silent", silent, hasty, "answer: not done within 1s"},
 		{"closes", func(c net.Conn) { readHead(c) }, 0, "closed by the target before an answer"},
 		{"resets", reset, 0, "answer: reset by the target"},
 		{"a page without a head", answers(page), 0, "answer: not HTTP: "},
@@ -128,6 +128,9 @@ func testExporterHostile(t *testing.T) {
 		{"switches protocols", answers("HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\nConnection: Upgrade\r\n\r\n"), 0, "status 101, want 200"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if c.timeout == hasty {
+				t.Parallel()
+			}
 			at := serve(t, c.serve)
 			check := exporterCheck(rules("load1", "<= cores", "mem_free", "> 5%"))
 			check.Timeout = c.timeout
@@ -225,7 +228,10 @@ func movingPage(busy float64) func() string {
 
 // A machine that does not answer ICMP is down, and its exporter is not asked. Without permission for ICMP the result is
 // unknown.
-func TestExporterPingsFirst(t *testing.T) { bothWays(t, testExporterPingsFirst) }
+func TestExporterPingsFirst(t *testing.T) {
+	t.Parallel()
+	bothWays(t, testExporterPingsFirst)
+}
 
 func testExporterPingsFirst(t *testing.T) {
 	needPing(t)
@@ -246,18 +252,15 @@ func testExporterPingsFirst(t *testing.T) {
 	q.Port = f.at.Port()
 	p := New(Options{})
 	before := f.asked.Load()
-	timeouts.Grow(t, func(timeout time.Duration) error {
-		lost := newPinger(p.log)
-		defer lost.close()
-		s := &icmpSocket{conn: losing{}, raw: true, pending: map[uint64]pendingEcho{}}
-		lost.sockets[0] = s
-		q.Timeout = timeout
-		tr := *p.observe(t.Context(), "", f.at.Addr(), newCheckPlan(q), nil, lost)
-		if outcome(tr) != "down timeout" || s.number != pings {
-			return fmt.Errorf("without a reply: %s after %d echo requests, want a timeout after %d", verdict(tr), s.number, pings)
-		}
-		return nil
-	})
+	lost := newPinger(p.log)
+	defer lost.close()
+	s := &icmpSocket{conn: losing{}, raw: true, pending: map[uint64]pendingEcho{}}
+	lost.sockets[0] = s
+	q.Timeout = hasty
+	tr = *p.observe(t.Context(), "", f.at.Addr(), newCheckPlan(q), nil, lost)
+	if outcome(tr) != "down timeout" || s.number != pings {
+		t.Errorf("without a reply: %s after %d echo requests, want a timeout after %d", verdict(tr), s.number, pings)
+	}
 	q.Timeout = patient
 	for _, c := range []struct {
 		err  error
@@ -290,6 +293,7 @@ func (losing) Close() error { return nil }
 // Once and the first probe take two samples. Later probes use the sample of the one before.
 func TestExporterSamples(t *testing.T) {
 	testhelp.Long(t)
+	t.Parallel()
 	bothWays(t, testExporterSamples)
 }
 
@@ -359,17 +363,18 @@ func testExporterSamples(t *testing.T) {
 	state.sample.(*exporter.Sample).At = time.Now().Add(-time.Hour)
 	observe("down threshold", 2) // too old
 
-	short := check
-	short.Timeout = exporter.MinSampleGap // no time for a second sample; on a busy machine perhaps not for the first
-	for begun := time.Now(); ; {
-		plan, state = newCheckPlan(short), &probeState{}
-		tr := p.observe(t.Context(), "", f.at.Addr(), plan, state, nil)
-		if outcome(*tr) == "unknown exporter" && strings.Contains(tr.Observation.Reason, "one sample is not enough") {
-			break
-		}
-		if time.Since(begun) > patient {
-			t.Fatal(verdict(*tr))
-		}
+	// A second sample needs twice the time of the first, so this exporter leaves no time for it.
+	const timeout = 2 * hasty
+	moving := movingPage(0.25)
+	slow := newFake(t, func() string {
+		time.Sleep(timeout / 3)
+		return moving()
+	})
+	check.Port, check.Timeout = slow.at.Port(), timeout
+	state = &probeState{}
+	tr = *p.observe(t.Context(), "", slow.at.Addr(), newCheckPlan(check), state, nil)
+	if outcome(tr) != "unknown exporter" || !strings.Contains(tr.Observation.Reason, "one sample is not enough") {
+		t.Error(verdict(tr))
 	}
 	if state.sample == nil {
 		t.Error("the first sample is forgotten")
@@ -430,7 +435,10 @@ func BenchmarkProbeExporter(b *testing.B) {
 }
 
 // A real node_exporter is asked. Then it is stopped, killed and started again.
-func TestNodeExporter(t *testing.T) { bothWays(t, testNodeExporter) }
+func TestNodeExporter(t *testing.T) {
+	t.Parallel()
+	bothWays(t, testNodeExporter)
+}
 
 func testNodeExporter(t *testing.T) {
 	needPing(t)
@@ -465,12 +473,7 @@ func testNodeExporter(t *testing.T) {
 	hung := exporterCheck(rules("load1", "< 10000"))
 	hung.Timeout = hasty
 	n.Signal(syscall.SIGSTOP)
-	for begun := time.Now(); ask(t, o, at, hung).Observation.Status == rota.Up; { // its threads stop a little later
-		if time.Since(begun) > patient {
-			t.Fatal("it answers although it was stopped")
-		}
-	}
-	expect(t, o, at, hung, "unknown exporter: exporter: answer: not done within 100ms")
+	expect(t, o, at, hung, "unknown exporter: exporter: answer: not done within 1s")
 	n.Signal(syscall.SIGCONT)
 	hung.Timeout = patient
 	expect(t, o, at, hung, "up ok: the rule holds")

@@ -19,7 +19,10 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-func TestTCP(t *testing.T) { bothWays(t, testTCP) }
+func TestTCP(t *testing.T) {
+	t.Parallel()
+	bothWays(t, testTCP)
+}
 
 func testTCP(t *testing.T) {
 	closed := serve(t, silent)
@@ -87,7 +90,7 @@ func testTCP(t *testing.T) {
 		{"PROXY protocol 3", silent, rota.Check{ProxyProtocol: "v3"}, `unknown : the check cannot run: proxy_protocol "v3": want v1 or v2`},
 		{"send only", silent, rota.Check{Send: "x"}, "up ok: connected and sent"},
 		{"wrong banner", banner("554 no\r\n"), rota.Check{Expect: "^220 ", Timing: short}, "down body: expect: the answer does not match"},
-		{"silent", silent, rota.Check{Expect: "^220 ", Timing: short}, "down timeout: expect: not done within 100ms"},
+		{"silent", silent, rota.Check{Expect: "^220 ", Timing: short}, "down timeout: expect: not done within 1s"},
 		{"closes", func(net.Conn) {}, rota.Check{Expect: "^220 "}, "down reset: expect: closed by the target"},
 		{"floods", flood("", "x"), rota.Check{Send: "\r\n", Expect: "y", MaxBody: 1 << 20}, "down body: expect: no match in the first 1048576 bytes; raise max_body to search more"},
 		{"drips", drip("", "x"), rota.Check{Send: "\r\n", Expect: "y", Timing: short}, "down body: expect: the answer does not match"},

@@ -48,7 +48,7 @@ func TestUDP(t *testing.T) {
 		"bytes":         {serveDatagrams(t, 0, "\x1d\x2f"), rota.Check{ExpectHex: "^1d..$"}, "up ok: answer matches"},
 		"half bytes":    {serveDatagrams(t, 0, slices.Repeat([]string{"\x1d\x2f"}, 16)...), rota.Check{ExpectHex: "d2"}, "down body: expect: no match in 16 datagrams"},
 		"lost question": {serveDatagrams(t, 1, "ok"), rota.Check{Timing: rota.Timing{Timeout: hasty}}, "up ok: answered"},
-		"silent":        {serveDatagrams(t, 0), rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: answer: not done within 100ms"},
+		"silent":        {serveDatagrams(t, 0), rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: answer: not done within 1s"},
 		"closed":        {nobody(t), rota.Check{}, "down refused: answer: refused"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -26,7 +25,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
-	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // eachHandshakeStage runs f for the two places where a probe waits for a silent target: the answer, and the TLS
@@ -354,8 +352,8 @@ func TestLoopConnDeadline(t *testing.T) {
 }
 
 // probeWithLateLoop starts one probe for each state. The loop then does not run for the given time, while all targets
-// answer and close. It returns the findings, or an error if a probe ended before all requests had arrived.
-func probeWithLateLoop(t *testing.T, memories []*probeState, timeout, away time.Duration) (found []string, err error) {
+// answer and close. It returns the findings. The test fails if a probe ends before all requests have arrived.
+func probeWithLateLoop(t *testing.T, memories []*probeState, timeout, away time.Duration) (found []string) {
 	t.Helper()
 	n := len(memories)
 	asked, goOn, ended := make(chan struct{}, n), make(chan struct{}), make(chan struct{}, n)
@@ -391,7 +389,7 @@ func probeWithLateLoop(t *testing.T, memories []*probeState, timeout, away time.
 	}
 	close(goOn)
 	if len(found) > 0 {
-		return nil, fmt.Errorf("%d of %d requests had arrived when a probe found %q", len(asked), n, found[0])
+		t.Fatalf("%d of %d requests had arrived when a probe found %q", len(asked), n, found[0])
 	}
 	back := time.Now().Add(away)
 	for range n {
@@ -401,16 +399,14 @@ func probeWithLateLoop(t *testing.T, memories []*probeState, timeout, away time.
 	for len(found) < n {
 		look()
 	}
-	return found, nil
+	return found
 }
 
 // Answers that arrived in time count, however many there are when the loop runs again.
 func TestLateLoop(t *testing.T) {
-	var found []string
-	timeouts.Grow(t, func(timeout time.Duration) (err error) {
-		found, err = probeWithLateLoop(t, make([]*probeState, 300), timeout, timeout)
-		return err
-	})
+	t.Parallel()
+	const timeout = 3 * hasty // all requests must arrive and be answered within this time
+	found := probeWithLateLoop(t, make([]*probeState, 300), timeout, timeout)
 	slices.Sort(found)
 	if got := slices.Compact(found); len(got) != 1 || got[0] != "up ok: status 200" {
 		t.Errorf("the probes found %q", got)
@@ -421,9 +417,7 @@ func TestLateLoop(t *testing.T) {
 // once.
 func TestClosedConnIsNotKept(t *testing.T) {
 	state := &probeState{onDisconnect: func() {}}
-	if _, err := probeWithLateLoop(t, []*probeState{state}, patient, 0); err != nil {
-		t.Fatal(err)
-	}
+	probeWithLateLoop(t, []*probeState{state}, patient, 0)
 	if state.conn != nil {
 		t.Error("it is watched")
 	}

@@ -3,9 +3,11 @@ package probe
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -23,16 +25,37 @@ func TestMain(m *testing.M) {
 		beTarget(speaks)
 		return
 	}
+	// Most parallel tests here wait for a timeout, and need no processor for that. The command line overrides this default.
+	if err := flag.Set("test.parallel", "16"); err != nil {
+		panic(err)
+	}
 	goleak.VerifyTestMain(m)
 }
 
 const (
 	patient = timeouts.Patient // for probes that must not reach their deadline, on any machine
-	hasty   = timeouts.Short   // for probes that wait for their deadline; expect extends it on a busy machine
+	hasty   = timeouts.Short   // for probes that wait for their deadline
 )
 
-// probeBy probes a target once: like Prober.Once, unless bothWays changes it.
-var probeBy = byGoroutine
+// probeBy probes a target once: like Prober.Once, unless t is inside a subtest of bothWays that names another way.
+func probeBy(t *testing.T, p *Prober, x rota.Target) Trace {
+	t.Helper()
+	path := strings.Split(t.Name(), "/")
+	switch {
+	case slices.Contains(path, inEngine):
+		return byEngine(t, p, x)
+	case slices.Contains(path, inUsedEngine):
+		return byUsedEngine(t, p, x)
+	}
+	return byGoroutine(t, p, x)
+}
+
+// The names of the subtests of bothWays.
+const (
+	onGoroutine  = "goroutine"
+	inEngine     = "engine"
+	inUsedEngine = "used_engine"
+)
 
 func byGoroutine(t *testing.T, p *Prober, x rota.Target) Trace { return p.Once(t.Context(), x) }
 
@@ -97,12 +120,9 @@ func probeInLoop(e engine, j job) *Trace {
 
 // bothWays runs a test with probes on goroutines, in a new event loop and in a used one. The findings must be the same.
 func bothWays(t *testing.T, f func(t *testing.T)) {
-	t.Run("goroutine", f)
-	defer func() { probeBy = byGoroutine }()
-	probeBy = byEngine
-	t.Run("engine", f)
-	probeBy = byUsedEngine
-	t.Run("used engine", f)
+	t.Run(onGoroutine, f)
+	t.Run(inEngine, f)
+	t.Run(inUsedEngine, f)
 }
 
 func ask(t *testing.T, o Options, at netip.AddrPort, c rota.Check) Trace {
@@ -129,40 +149,18 @@ func expect(t *testing.T, o Options, at netip.AddrPort, c rota.Check, want strin
 	return expectMatch(t, o, at, c, want, func(got, want string) bool { return got == want })
 }
 
-// expectMatch checks the result of a probe with a function.
-//
-// If a probe with the timeout hasty reaches its deadline and has a wrong result, the machine may have been too busy for
-// the steps before the deadline. The probe is then repeated with a longer timeout, which also replaces hasty in want.
+// expectMatch checks the result of a probe with a function. A probe with the timeout hasty must also end before a
+// second timeout has passed.
 func expectMatch(t *testing.T, o Options, at netip.AddrPort, c rota.Check, want string, matches func(got, want string) bool) Trace {
 	t.Helper()
-	var tr Trace
-	compare := func(want string) error {
-		if got := verdict(tr); !matches(got, want) {
-			return fmt.Errorf("got  %s\nwant %s\nsteps %+v\nreceived %q", got, want, tr.Steps, tr.Received)
-		}
-		return nil
+	begin := time.Now()
+	tr := ask(t, o, at, c)
+	if took := time.Since(begin); c.Timeout == hasty && took >= 2*hasty {
+		t.Errorf("the probe took %v with a timeout of %v", took, hasty)
 	}
-	if c.Timeout != hasty {
-		tr = ask(t, o, at, c)
-		if err := compare(want); err != nil {
-			t.Error(err)
-		}
-		return tr
+	if got := verdict(tr); !matches(got, want) {
+		t.Errorf("got  %s\nwant %s\nsteps %+v\nreceived %q", got, want, tr.Steps, tr.Received)
 	}
-	timeouts.Grow(t, func(timeout time.Duration) error {
-		c.Timeout = timeout
-		begin := time.Now()
-		tr = ask(t, o, at, c)
-		took := time.Since(begin)
-		if took > timeout+timeout/2 {
-			return fmt.Errorf("the probe took %v with a timeout of %v", took, timeout)
-		}
-		err := compare(strings.ReplaceAll(want, hasty.String(), timeout.String()))
-		if err != nil && took < timeout {
-			t.Fatal(err)
-		}
-		return err
-	})
 	return tr
 }
 

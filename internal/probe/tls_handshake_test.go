@@ -63,6 +63,7 @@ func child(t *testing.T, at netip.AddrPort, argv ...string) *exec.Cmd {
 
 // TestOpenSSL probes `openssl s_server`, another implementation of TLS.
 func TestOpenSSL(t *testing.T) {
+	t.Parallel()
 	ca, now, dir := newAuthority(t), time.Now(), t.TempDir()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -176,7 +177,7 @@ func TestOpenSSL(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, kind := range []rota.Kind{rota.KindHTTPS, rota.KindTLS} {
-			expect(t, Options{Roots: ca.roots}, at, rota.Check{Kind: kind, Host: "www.example.org", Timing: rota.Timing{Timeout: hasty}}, "down timeout: tls: not done within 100ms")
+			expect(t, Options{Roots: ca.roots}, at, rota.Check{Kind: kind, Host: "www.example.org", Timing: rota.Timing{Timeout: hasty}}, "down timeout: tls: not done within 1s")
 		}
 	})
 }
@@ -203,7 +204,10 @@ func testPanicInHandshake(t *testing.T) {
 	}
 }
 
-func TestTLS(t *testing.T) { bothWays(t, testTLS) }
+func TestTLS(t *testing.T) {
+	t.Parallel()
+	bothWays(t, testTLS)
+}
 
 func testTLS(t *testing.T) {
 	ca := newAuthority(t)
@@ -268,7 +272,7 @@ func testTLS(t *testing.T) {
 		{"RSA key exchange, ca", card(tls.TLS_RSA_WITH_AES_256_CBC_SHA), rota.Check{Host: host, Verify: rota.VerifyCA}, "down tls: tls: alert 40 (handshake failure)", ""},
 		{"RSA key exchange, none", card(tls.TLS_RSA_WITH_AES_256_CBC_SHA), rota.Check{Host: host, Verify: rota.VerifyNone}, "up ok: status 200", "up ok: handshake, TLS 1.2"},
 		{"3DES, none", card(tls.TLS_RSA_WITH_3DES_EDE_CBC_SHA), rota.Check{Host: host, Verify: rota.VerifyNone}, "up ok: status 200", "up ok: handshake, TLS 1.2"},
-		{"stall", silent, rota.Check{Host: host, Timing: rota.Timing{Timeout: hasty}}, "down timeout: tls: not done within 100ms", ""},
+		{"stall", silent, rota.Check{Host: host, Timing: rota.Timing{Timeout: hasty}}, "down timeout: tls: not done within 1s", ""},
 		{"plain", func(c net.Conn) {
 			_, _ = c.Read(make([]byte, 4096))
 			_, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n")

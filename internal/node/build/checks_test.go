@@ -125,31 +125,22 @@ func TestExecChecks(t *testing.T) {
 		{"repeats arguments", `echo "no login: $*"; exit 2`, []string{"{}", "-p", "sesame"}, patient, "down exit: exit 2: no login: 192.0.2.7 -p ***"},
 		{"no input", `read x; echo "[$x]"; exit 2`, nil, patient, "down exit: exit 2: []"},
 		{"a signal", "kill -9 $$", nil, patient, "down exit: command: "},
-		{"late", "echo waiting; sleep 1000", nil, hasty, "down timeout: command: not done within 100ms: waiting"},
-		{"late and deaf", "trap '' TERM; echo deaf; while :; do sleep 0.05; done", nil, hasty, "down timeout: command: not done within 100ms: deaf"},
-		{"late in another group", "echo waiting; timeout 3 sleep 3; sleep 1000", nil, hasty, "down timeout: command: not done within 100ms: waiting"},
+		{"late", "echo waiting; sleep 1000", nil, hasty, "down timeout: command: not done within 1s: waiting"},
+		{"late and deaf", "trap '' TERM; echo deaf; while :; do sleep 0.05; done", nil, hasty, "down timeout: command: not done within 1s: deaf"},
+		{"late in another group", "echo waiting; timeout 3 sleep 3; sleep 1000", nil, hasty, "down timeout: command: not done within 1s: waiting"},
 		{"much output", "head -c 67108864 /dev/zero; exit 2", nil, patient, "down exit: exit 2: " + strings.Repeat("?", text.MaxReason-len("exit 2: "))},
 		{"many errors", "head -c 67108864 /dev/zero >&2; echo x; exit 2", nil, patient, "down exit: exit 2: x"},
-		{"for ever", "yes", nil, hasty, "down timeout: command: not done within 100ms: y"},
+		{"for ever", "yes", nil, hasty, "down timeout: command: not done within 1s: y"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			path := plugin(t, dir, strings.ReplaceAll(c.name, " ", "-"), c.script)
-			try := func(timeout time.Duration) error {
-				tr := execOnce(t, exec, timeout, append([]string{path}, c.args...)...)
-				if n := len(tr.Received); n > 3<<10 {
-					t.Errorf("%d bytes were kept", n)
-				}
-				want := strings.ReplaceAll(c.want, hasty.String(), timeout.String())
-				if got := said(tr); got != want && !(strings.HasSuffix(want, ": ") && strings.HasPrefix(got, want)) {
-					return fmt.Errorf("got  %s\nwant %s", got, want)
-				}
-				return nil
+			tr := execOnce(t, exec, c.timeout, append([]string{path}, c.args...)...)
+			if n := len(tr.Received); n > 3<<10 {
+				t.Errorf("%d bytes were kept", n)
 			}
-			if c.timeout == hasty {
-				timeouts.Grow(t, try)
-			} else if err := try(c.timeout); err != nil {
-				t.Error(err)
+			if got := said(tr); got != c.want && !(strings.HasSuffix(c.want, ": ") && strings.HasPrefix(got, c.want)) {
+				t.Errorf("got  %s\nwant %s", got, c.want)
 			}
 		})
 	}
@@ -168,7 +159,7 @@ while [ "$(wc -l <` + pids + `)" -lt 3 ]; do sleep 0.01; done
 `
 	exec := ExecRunner(anyCommand, sameUser)
 	var children []string
-	try := func(end string, timeout time.Duration, want rota.Class) error {
+	run := func(end string, timeout time.Duration, want rota.Class) {
 		if err := os.WriteFile(pids, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -180,14 +171,11 @@ while [ "$(wc -l <` + pids + `)" -lt 3 ]; do sleep 0.01; done
 		begun := strings.Fields(string(b))
 		children = append(children, begun...)
 		if tr.Observation.Class != want || len(begun) != 3 {
-			return fmt.Errorf("with %q at its end, the command had %d of 3 children: %s", end, len(begun), said(tr))
+			t.Errorf("with %q at its end, the command had %d of 3 children: %s", end, len(begun), said(tr))
 		}
-		return nil
 	}
-	if err := try("exit 0", timeouts.Patient, rota.ClassOK); err != nil {
-		t.Error(err)
-	}
-	timeouts.Grow(t, func(timeout time.Duration) error { return try("wait", timeout, rota.ClassTimeout) })
+	run("exit 0", timeouts.Patient, rota.ClassOK)
+	run("wait", 2*timeouts.Short, rota.ClassTimeout) // several shells must start before the timeout
 	for _, pid := range children {
 		testhelp.Until(t, "process "+pid+" has ended", func() bool {
 			stat, err := os.ReadFile("/proc/" + pid + "/stat")

@@ -2,7 +2,6 @@ package exporter
 
 import (
 	"bufio"
-	"math"
 	"net/http"
 	"os"
 	"strconv"
@@ -39,35 +38,37 @@ func ownIdle(t *testing.T) []float64 {
 	return idle
 }
 
-// The processor time on the pages of a real node_exporter is that of the kernel. They are not read at the same moment,
-// so there are several tries.
+// The processor time on the pages of a real node_exporter is that of the kernel. The exporter reads the counters at some
+// moment of a request, so the kernel's counters before and after each request give a range.
 func TestCPUOfRealExporter(t *testing.T) {
 	n := peers.StartNodeExporter(t, "127.0.0.1", peers.FreePort(t))
-	e, best := compiled(t, rules("cpu", "< 90%")), math.Inf(1)
-	for range 10 {
-		before := ownIdle(t)
-		a := scrape(t, e, n, "/metrics")
-		time.Sleep(time.Second) // real counters change with real time
-		after := ownIdle(t)
-		b := scrape(t, e, n, "/metrics")
-		got, err := b.cpuPercent(&a.Sample, b.gapSince(&a.Sample))
-		if err != nil {
-			t.Logf("once more: %v", err)
-			continue
-		}
-		want, elapsed := 0.0, b.At.Sub(a.At).Seconds()
-		for i := range before {
-			want += max(0, 100-100*(after[i]-before[i])/elapsed) / float64(len(before))
-		}
-		if n := b.activeCores(&a.Sample); n != len(before) {
-			t.Fatalf("%d cores, the kernel has %d", n, len(before))
-		}
-		if best = min(best, math.Abs(got-want)); best < 5 {
-			break
-		}
+	e := compiled(t, rules("cpu", "< 90%"))
+	const path = "/metrics?collect[]=cpu&collect[]=time" // a short request keeps the range narrow
+	beforeA := ownIdle(t)
+	a := scrape(t, e, n, path)
+	afterA := ownIdle(t)
+	time.Sleep(time.Second) // real counters change with real time
+	beforeB := ownIdle(t)
+	b := scrape(t, e, n, path)
+	afterB := ownIdle(t)
+
+	got, err := b.cpuPercent(&a.Sample, b.gapSince(&a.Sample))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if best >= 5 {
-		t.Errorf("busy is %.1f points off what the kernel says", best)
+	if n := b.activeCores(&a.Sample); n != len(beforeA) {
+		t.Fatalf("%d cores, the kernel has %d", n, len(beforeA))
+	}
+	elapsed := b.At.Sub(a.At).Seconds()
+	busy := func(from, to []float64) (percent float64) {
+		for i := range from {
+			percent += max(0, 100-100*(to[i]-from[i])/elapsed) / float64(len(from))
+		}
+		return percent
+	}
+	const tolerance = 5
+	if least, most := busy(beforeA, afterB), busy(afterA, beforeB); got < least-tolerance || got > most+tolerance {
+		t.Errorf("busy is %.1f%%, but the kernel says between %.1f%% and %.1f%%", got, least, most)
 	}
 }
 

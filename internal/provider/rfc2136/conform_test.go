@@ -724,29 +724,26 @@ func badAnswers(t *testing.T, x *testServer) {
 	key := []rota.Key{{Name: "mail.example.test.", Type: rota.TypeA}}
 	for _, c := range cases {
 		x.proxy.Set(c.rule)
-		try := func(b provider.Backend) error {
-			got, err := b.Read(t.Context(), "example.test.", key)
-			switch {
-			case c.code == "" && (err != nil || len(got.Sets) != 1 || got.Sets[0].Data[0] != "198.51.100.25"):
-				return fmt.Errorf("%s: read gives %+v, %v", c.name, got, err)
-			case c.code == "":
-				return nil
-			case err == nil || provider.ReasonOf(err).Code != c.code:
-				return fmt.Errorf("%s: read gives %+v, %v, want %s", c.name, got, err, c.code)
-			}
-			_, err = b.Write(t.Context(), provider.Batch{Zone: "example.test.", Fence: rota.Change{
-				Old: rota.RRset{Name: "nothing.example.test.", Type: rota.TypeTXT, Data: []string{`"x"`}},
-				New: rota.RRset{Name: "nothing.example.test.", Type: rota.TypeTXT, TTL: 1, Data: []string{`"x"`}},
-			}})
-			if r := provider.ReasonOf(err); !r.InDoubt || errors.Is(err, provider.ErrChanged) {
-				return fmt.Errorf("%s: write gives %v, want it to be in doubt", c.name, err)
-			}
-			return nil
-		}
+		b := patient
 		if c.code == provider.CodeUnreachable {
-			timeouts.Grow(t, func(timeout time.Duration) error { return try(x.backend(func(o *Options) { o.Timeout = timeout })) })
-		} else if err := try(patient); err != nil {
-			t.Error(err)
+			b = x.backend(func(o *Options) { o.Timeout = timeouts.Short })
+		}
+		got, err := b.Read(t.Context(), "example.test.", key)
+		if c.code == "" {
+			if err != nil || len(got.Sets) != 1 || got.Sets[0].Data[0] != "198.51.100.25" {
+				t.Errorf("%s: read gives %+v, %v", c.name, got, err)
+			}
+			continue
+		}
+		if err == nil || provider.ReasonOf(err).Code != c.code {
+			t.Errorf("%s: read gives %+v, %v, want %s", c.name, got, err, c.code)
+		}
+		_, err = b.Write(t.Context(), provider.Batch{Zone: "example.test.", Fence: rota.Change{
+			Old: rota.RRset{Name: "nothing.example.test.", Type: rota.TypeTXT, Data: []string{`"x"`}},
+			New: rota.RRset{Name: "nothing.example.test.", Type: rota.TypeTXT, TTL: 1, Data: []string{`"x"`}},
+		}})
+		if r := provider.ReasonOf(err); !r.InDoubt || errors.Is(err, provider.ErrChanged) {
+			t.Errorf("%s: write gives %v, want it to be in doubt", c.name, err)
 		}
 	}
 	// TC: the answer comes over TCP.

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -363,17 +364,13 @@ func TestZoneFileOnDisk(t *testing.T) {
 	next := provider.Batch{Zone: "example.test.", Fence: rota.Change{
 		Old: provider.Fence{Owner: "test", Epoch: 1, By: "00"}.RRset("example.test."), New: provider.Fence{Owner: "test", Epoch: 1, Seq: 1, By: "00"}.RRset("example.test."),
 	}}
-	timeouts.Grow(t, func(timeout time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := z.Write(ctx, next)
-		if err == nil || provider.ReasonOf(err).InDoubt {
-			t.Fatalf("beside another writer: %v", err)
+		if err == nil || provider.ReasonOf(err).InDoubt || !strings.Contains(err.Error(), "lock") {
+			t.Errorf("beside another writer: %v, want a certain failure that names the lock", err)
 		}
-		if !strings.Contains(err.Error(), "lock") {
-			return fmt.Errorf("the error does not name the lock: %w", err)
-		}
-		return nil
 	})
 	lock.Close()
 

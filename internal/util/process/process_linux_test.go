@@ -36,7 +36,7 @@ func TestReapOrphans(t *testing.T) {
 	}{
 		"left behind":     {script: "sleep 1000 & echo $!"},
 		"ended together":  {script: "sleep 1000 & echo $!; wait", hangs: true},
-		"its own group":   {script: "timeout 0.5 sleep 1000 & echo $!; wait", hangs: true},
+		"its own group":   {script: "timeout 2 sleep 1000 & echo $!; wait", hangs: true},
 		"its own session": {script: "setsid sleep 0.2 >&- 2>&- & echo $!"},
 	} {
 		var out Output

@@ -27,17 +27,15 @@ func shell(script string) Command {
 }
 
 // runToTimeout runs a command that does not end by itself. The command must print a line when it is ready for the
-// timeout, which grows if the machine is too busy for that.
-func runToTimeout(t *testing.T, c Command) (out Output, err error) {
+// timeout.
+func runToTimeout(t *testing.T, c Command) (Output, error) {
 	t.Helper()
-	timeouts.Grow(t, func(timeout time.Duration) error {
-		c.Timeout = timeout
-		out, err = New(1, timeout).Run(t.Context(), c)
-		if len(out.Stdout) == 0 {
-			return fmt.Errorf("the command has printed nothing: %v", err)
-		}
-		return nil
-	})
+	const grace = 100 * time.Millisecond // these commands do nothing at SIGTERM
+	c.Timeout = timeouts.Short
+	out, err := New(1, grace).Run(t.Context(), c)
+	if len(out.Stdout) == 0 {
+		t.Fatalf("the command has printed nothing: %v", err)
+	}
 	return out, err
 }
 
@@ -49,19 +47,17 @@ func TestTimeout(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			timeouts.Grow(t, func(timeout time.Duration) error {
-				command := shell(c.script)
-				command.Timeout = timeout
-				out, err := New(1, timeout).Run(t.Context(), command)
-				ended := errors.Is(err, context.DeadlineExceeded) &&
-					strings.Contains(err.Error(), "was ended: it did not end within "+timeout.String())
-				complete := string(out.Stdout) == c.stdout && len(out.Stderr) == 0 && !out.Truncated
-				inTime := out.Took < 3*timeout // the timeout, the grace time and a margin
-				if !ended || !complete || !inTime || !out.Started || out.Code != -1 {
-					return fmt.Errorf("error %v, output %+v\nstdout %q, stderr %q", err, out, out.Stdout, out.Stderr)
-				}
-				return nil
-			})
+			const timeout, grace, margin = timeouts.Short, timeouts.Short, timeouts.Short
+			command := shell(c.script)
+			command.Timeout = timeout
+			out, err := New(1, grace).Run(t.Context(), command)
+			ended := errors.Is(err, context.DeadlineExceeded) &&
+				strings.Contains(err.Error(), "was ended: it did not end within "+timeout.String())
+			complete := string(out.Stdout) == c.stdout && len(out.Stderr) == 0 && !out.Truncated
+			inTime := out.Took < timeout+grace+margin
+			if !ended || !complete || !inTime || !out.Started || out.Code != -1 {
+				t.Errorf("error %v, output %+v\nstdout %q, stderr %q", err, out, out.Stdout, out.Stderr)
+			}
 		})
 	}
 }
