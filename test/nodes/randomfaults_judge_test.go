@@ -17,7 +17,8 @@ type faultJudge struct {
 	*faultWorld
 	files   *faultFiles
 	answers []*watchedAnswer
-	agreed  time.Time // when all nodes last agreed without faults
+	pair    *faultPair // nil: only a leader writes to the other DNS
+	agreed  time.Time  // when all nodes last agreed without faults
 
 	mu        sync.Mutex               // guards the orders, which are answered in other goroutines
 	subjects  map[string]*orderSubject // by the endpoint that is drained, and "edited"
@@ -66,6 +67,7 @@ func newFaultJudge(w *faultWorld) *faultJudge {
 	published := faultServices[0]
 	published.needsLeader = true
 	watch(published, nil)
+	j.pair = newFaultPair(j)
 	return j
 }
 
@@ -77,12 +79,20 @@ func (j *faultJudge) answerOf(m *nodetest.Node, name string) *watchedAnswer {
 // noteExcuses is called each second, also for a name server that does not answer.
 func (j *faultJudge) noteExcuses(a *watchedAnswer) {
 	for _, e := range a.endpoints {
-		if !j.isDead(e) || !j.canReplace(a, e) {
+		canReplace := j.canReplace(a, e)
+		if j.isWrittenAlone(a) {
+			j.pair.update(a, e)
+			canReplace = canReplace || j.pair.mustReplace(a, e)
+		}
+		if !j.isDead(e) || !canReplace {
 			a.excused[e] = time.Now()
 		}
 		a.outdated[e] = j.leaderDown[e].keepsOut() || a.outdated[e] && j.isUnled(a, maxAlone)
 	}
 }
+
+// isWrittenAlone reports whether an answer is that of the other DNS, and nodes write to it without a leader.
+func (j *faultJudge) isWrittenAlone(a *watchedAnswer) bool { return a.node == nil && j.pair != nil }
 
 // isUnled reports whether a name server could not count on the decisions of a leader at some moment of the last d.
 func (j *faultJudge) isUnled(a *watchedAnswer, d time.Duration) bool {
@@ -168,6 +178,9 @@ func (j *faultJudge) whyWrongEndpoint(a *watchedAnswer, endpoint string, answere
 			return "clients are moved again, but no probe has failed since they returned to " + endpoint
 		}
 		delete(a.returned, endpoint)
+	}
+	if j.isWrittenAlone(a) && j.pair.mayLack(a, endpoint) {
+		return ""
 	}
 	switch {
 	case answered, a.outdated[endpoint], within(maxContact, alone.last):

@@ -78,12 +78,7 @@ func newFaultRun(t *testing.T, dir string, plan faultPlan, text string) *faultRu
 		text += `vantage: {uplink: {checks: ["tcp://` + nodetest.UplinkHost + `:80"]}}` + "\n"
 	}
 	r := &faultRun{history: new(faultHistory)}
-	r.Cluster = nodetest.Start(t, dir, text, nodetest.InMode(plan.mode, plan.nodes), func(c *nodetest.Cluster) {
-		c.Net, c.Logs = sim.NewNetwork(plan.seed), r.history
-		// The judge forbids every needless move at the other DNS, but a pair's default accepts such moves when its link
-		// is cut. TestRandomFaultsOfAPair covers that default.
-		c.BIND = nodetest.BINDOnlyByLeader
-	})
+	r.Cluster = nodetest.Start(t, dir, text, nodetest.InMode(plan.mode, plan.nodes), func(c *nodetest.Cluster) { c.Net, c.Logs = sim.NewNetwork(plan.seed), r.history })
 	t.Cleanup(r.repairMachines)
 	time.Sleep(15 * time.Second) // for the first verdicts
 	r.judge = newFaultJudge(newFaultWorld(r.Cluster, plan.checksUplink))
@@ -139,6 +134,9 @@ func (r *faultRun) check(a *watchedAnswer) {
 		r.violated("%v: %v", a, err)
 	} else if why := r.judge.whyWrong(a, got); why != "" {
 		r.violated("%v is %v: %s", a, got, why)
+	}
+	if r.judge.isWrittenAlone(a) {
+		r.judge.pair.noteAnswer(a, got)
 	}
 	a.got, a.asked = got, time.Now()
 }

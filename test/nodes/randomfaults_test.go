@@ -154,6 +154,7 @@ func TestRandomFaultsFindBrokenRules(t *testing.T) {
 		{"no decisions alone", "one", 1, "without_leader: failover", "without_leader: keep", "is dead"},
 		{"no decisions alone", "three", 1, "without_leader: failover", "without_leader: keep", "is dead"},
 		{"no decisions alone", "lease", 1, "without_leader: failover", "without_leader: keep", "is dead"},
+		{"no writes alone", "two", 1, "publish: bind", "publish: bind, policy: {without_leader: keep}", "other DNS is [192.0.2.1]: 192.0.2.1 is dead"},
 		{"a database moves without a leader", "two", 22, "{failback: manual}", "{failback: manual, without_leader: failover}", "clients are moved"},
 		{"failback without a person", "one", 5, "failback: manual", "failback: auto", "nobody has ordered a failback"},
 		{"no return", "one", 1, "services:", "safety: {min_hold: 10m}\nservices:", "clients do not return"},
