@@ -151,6 +151,7 @@ func TestCertificateOfTheStandbyRunsOut(t *testing.T) {
 }
 
 // The cluster address of the second node is not that of the endpoint, so only that node knows where it runs.
+// Its place is a risk only for db, because the other node fails www over alone.
 func TestNodesTellEachOtherTheirAddresses(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		zones := filepath.Join(t.TempDir(), "zones")
@@ -165,12 +166,17 @@ func TestNodesTellEachOtherTheirAddresses(t *testing.T) {
 				return mock.New(mock.Options{Zones: zones})
 			}
 		}
-		c.Begin(2, func(int) string { return hostedConfig("hosted", "token", ", without_leader: keep") })
+		const db = "db.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], publish: hosted, policy: {failback: manual}}"
+		text := strings.Replace(hostedConfig("hosted", "token", ""), "services: {", "services: {"+db+", ", 1)
+		c.Begin(2, func(int) string { return text })
 		time.Sleep(20 * time.Second)
 		for _, m := range c.Nodes {
 			isOnEndpoint := func(e readiness.Finding) bool { return e.Cause == readiness.NodeOnEndpoint && e.Subject == "192.0.2.1" }
-			if got := inside(m).failover.judgeService(m.State(), m.State().Service("www.example.test.")); !slices.ContainsFunc(got.Findings, isOnEndpoint) {
-				t.Errorf("%s finds %+v", m.Name, got)
+			for name, isRisk := range map[rota.Name]bool{"db.example.test.": true, "www.example.test.": false} {
+				got := inside(m).failover.judgeService(m.State(), m.State().Service(name))
+				if slices.ContainsFunc(got.Findings, isOnEndpoint) != isRisk {
+					t.Errorf("%s finds for %s: %+v", m.Name, name, got)
+				}
 			}
 		}
 	})
