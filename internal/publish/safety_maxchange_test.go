@@ -106,12 +106,16 @@ func TestBudgetSurvivesLeaders(t *testing.T) {
 
 // TestBudgetOracle changes a zone by random verdicts, edits and time, and counts the removals itself. At each write,
 // automation must not have removed more than its share of the records, and all endpoints that are up must be
-// published.
+// published. The default limit has no share for these removals: it must hold none back at a name that has a working endpoint.
 func TestBudgetOracle(t *testing.T) {
 	const services, each = 5, 4
 	addr := func(i, j int) string { return fmt.Sprintf("192.0.2.%d", i*16+j+1) }
 	property.Check(t, func(rt *rapid.T) {
-		share := rapid.SampledFrom([]float64{0.1, 0.3, 0.5}).Draw(rt, "share")
+		isWritten := rapid.IntRange(0, 2).Draw(rt, "written") > 0
+		share := rota.DefaultMaxChange().Share
+		if isWritten {
+			share = rapid.SampledFrom([]float64{0.1, 0.3, 0.5}).Draw(rt, "share")
+		}
 		steps := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) [3]int {
 			return [3]int{rapid.IntRange(0, 4).Draw(rt, "what"), rapid.IntRange(0, services*each-1).Draw(rt, "which"), rapid.IntRange(0, 200).Draw(rt, "s")}
 		}), 1, 40).Draw(rt, "steps")
@@ -126,7 +130,7 @@ func TestBudgetOracle(t *testing.T) {
 				pool = append(pool, addrs...)
 				v := publishtest.Service(fmt.Sprintf("s%d.example.test", i), addrs...)
 				v.Safety.MaxChange = rota.MaxChange{Share: share, Per: 10 * time.Minute, MinRecords: 10}
-				v.Safety.MaxChangeSet = true // The default limit does not count removals by health checks.
+				v.Safety.MaxChangeSet = isWritten
 				all = append(all, v)
 			}
 			f := newFake(t)
@@ -159,7 +163,7 @@ func TestBudgetOracle(t *testing.T) {
 						base++
 					}
 				}
-				if len(c.Removed()) > 0 && base >= 10 && out > max(1, int(math.Floor(share*float64(base)+1e-9))) {
+				if isWritten && len(c.Removed()) > 0 && base >= 10 && out > max(1, int(math.Floor(share*float64(base)+1e-9))) {
 					return fmt.Errorf("%d of at most %d records are out after %v", out, base, c)
 				}
 				alive := 0
@@ -178,6 +182,10 @@ func TestBudgetOracle(t *testing.T) {
 				}
 				return nil
 			}
+			isUpAt := func(name rota.Name) bool {
+				isUp := func(e rota.Endpoint) bool { return !down[e.Address.String()] }
+				return slices.ContainsFunc(w.State().Service(name).Endpoints, isUp)
+			}
 			p := run(t, defaultOptions(w, f), 1)
 			time.Sleep(time.Minute)
 			for _, s := range steps {
@@ -192,6 +200,12 @@ func TestBudgetOracle(t *testing.T) {
 					f.set(func() { delete(down, a) })
 				}
 				time.Sleep(time.Duration(s[2]) * time.Second)
+				synctest.Wait()
+				for _, h := range p.Status().Zones[0].Held {
+					if !isWritten && isUpAt(h.Change.Key().Name) {
+						t.Errorf("the default limit holds back %v", h.Change)
+					}
+				}
 			}
 			time.Sleep(3 * time.Hour)
 			synctest.Wait()
@@ -212,7 +226,7 @@ func TestBudgetOracle(t *testing.T) {
 			}
 		})
 		if t.Failed() {
-			rt.Fatalf("share %v, steps %v", share, steps)
+			rt.Fatalf("share %v, written: %v, steps %v", share, isWritten, steps)
 		}
 	})
 }
