@@ -592,3 +592,22 @@ func TestOutages(t *testing.T) {
 		})
 	}
 }
+
+// The measure notices services that are configured against a promise.
+func TestOutagesFindBrokenRules(t *testing.T) {
+	all := allOutages()
+	for name, spoil := range map[string]func(*rota.Service){
+		"the larger of two active sites fails":       func(v *rota.Service) { v.Safety.OnAllDown, v.Safety.FailOpenBelow = rota.OnAllDownKeep, 1 },
+		"one of two sites that carry 20 names fails": func(v *rota.Service) { v.Safety.MaxChangeSet = true },
+		"the check of all hosts fails":               func(v *rota.Service) { v.Safety.OnAllDown = rota.OnAllDownNone },
+		"the main site flaps":                        func(v *rota.Service) { v.Safety.MinHold = 0 },
+		"the main site returns cold":                 func(v *rota.Service) { v.Policy.Failback = rota.FailbackManual },
+		"the main site dies with most nodes":         func(v *rota.Service) { v.Policy.WithoutLeader = rota.WithoutLeaderKeep },
+	} {
+		w := newWorld(setting{nodes: 3, size: 20, spoil: spoil})
+		all[slices.IndexFunc(all, func(o outage) bool { return o.name == name })].play(w)
+		if w.finish(); w.failure == "" {
+			t.Errorf("%s: within the measure", name)
+		}
+	}
+}

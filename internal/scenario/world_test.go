@@ -52,6 +52,8 @@ type setting struct {
 	silent        bool
 	seed          uint64
 	placed        bool // see addPlaces
+
+	spoil func(*rota.Service) // changes the services for rota, but not for the measure
 }
 
 func (s setting) String() string {
@@ -145,6 +147,9 @@ func (w *world) spec() rota.Spec {
 			if !h.removed {
 				v.Endpoints = append(v.Endpoints, h.Endpoint)
 			}
+		}
+		if w.spoil != nil {
+			w.spoil(&v)
 		}
 		spec.Services = append(spec.Services, v)
 	}
