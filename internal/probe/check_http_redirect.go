@@ -94,8 +94,9 @@ func (s pageState) afterPort80(status rota.Status) pageState {
 // pageStateForProbe returns the state with which the next probe of e starts.
 func (s *scheduler) pageStateForProbe(e *entry) pageState {
 	page := e.page
-	isFailing := e.opinion.Status == rota.Down || e.failures > 0 || page.silences > 0
-	if page.isNext && !isFailing && s.limited.has(s.list.addresses.at(int(e.place)), s.now()) {
+	// A target that is not up needs its page, because the redirect alone gives it no vote.
+	isWorking := e.opinion.Status == rota.Up && e.failures == 0 && page.silences == 0
+	if page.isNext && isWorking && s.limited.has(s.list.addresses.at(int(e.place)), s.now()) {
 		page.isNext = false
 	}
 	return page

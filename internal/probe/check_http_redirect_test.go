@@ -335,6 +335,37 @@ func TestRateLimitPausesThePages(t *testing.T) {
 	}
 }
 
+// A redirect alone gives a new target no vote, so such a target must ask its page despite the rate limit.
+func TestNewTargetGetsAVoteDuringARateLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, shopRequests := newRedirectingProxies(t), 0
+		w.reply = func(r *http.Request) string {
+			if r.Host != "shop" {
+				return redirectTo(workingPage)(r)
+			}
+			if shopRequests++; shopRequests%5 == 0 {
+				return "429"
+			}
+			return "200"
+		}
+		shopCheck := rota.Check{Kind: rota.KindHTTPS, Port: 443, Host: "shop", Verify: rota.VerifyNone, Timing: rota.DefaultTiming()}
+		shopCheck.Interval, shopCheck.Fall = time.Second, 100
+		shop, www := rota.NewTarget(mainProxy, shopCheck), rota.NewTarget(mainProxy, plainCheck("www"))
+		p := New(Options{Network: w})
+		p.Set([]rota.Target{shop})
+		runProber(t, p)
+		time.Sleep(10 * time.Second)
+		p.Set([]rota.Target{shop, www})
+		time.Sleep(45 * time.Second)
+		if o := p.Report().Opinion(www.ID); o == nil || o.Status != rota.Up {
+			t.Errorf("the vote is %+v", o)
+		}
+		if pages := w.timesOf("www", true); len(pages) != 1 {
+			t.Errorf("the page was asked at %v, want once", pages)
+		}
+	})
+}
+
 // A name that is down because of the other names has not failed itself, so a single success would turn it up.
 func TestPageDoesNotEndASharedFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
