@@ -228,15 +228,7 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 			return err == nil && resp.Body.Close() == nil
 		})
 		t.Run(name, func(t *testing.T) {
-			v := newVisitor(t, network.client, host, ca)
-			if name != "nginx with the least" {
-				v.use(base)
-				return
-			}
-			// It sends rota's address in Host and adds no header, so its clients read without a token.
-			v.load(http.MethodGet, base+"services/www.lb.test", nil, one.addr)
-			v.load(http.MethodGet, base+"api/v1/services", nil, "www.lb.test")
-			v.load(http.MethodGet, base+"metrics", nil, "# TYPE rota_")
+			newVisitor(t, network.client, host, ca).use(base)
 		})
 	}
 
@@ -244,6 +236,13 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 		for _, port := range []string{"8100", "8200", "8300"} { // the manual's examples
 			v := newVisitor(t, network.client, host, ca)
 			v.load(http.MethodGet, "http://"+host.addr+":"+port+"/rota/", nil, "You need a token to see these pages")
+		}
+	})
+
+	t.Run("a visitor types the address of a proxy without headers", func(t *testing.T) {
+		for _, port := range []string{"8102", "8202", "8302"} {
+			v := newVisitor(t, network.client, host, ca)
+			v.load(http.MethodGet, "http://"+host.addr+":"+port+"/", nil, "You need a token to see these pages")
 		}
 	})
 
