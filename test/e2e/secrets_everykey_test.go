@@ -27,11 +27,12 @@ api:
   listen: "127.0.0.1:API"
   tokens: [{name: ops, role: admin, token: HUSH}]
   proxy: {secret: HUSH, roles: {staff: viewer}}
-dns: {listen: "DNS", zones: {lb.test: {ns: [ns1.lb.test], records: "ns1 60 IN A 127.0.0.1"}}}
+dns: {listen: "DNS", zones: {lb.test: {ns: [ns1.lb.test], records: "ns1 60 IN A 127.0.0.1", dnssec: {key: {file: DIR/key}}}}}
 defaults: {interval: 1s, fast_interval: 50ms, fall: 1, rise: 1}
 keys: {k: {algorithm: hmac-sha256, secret: HUSH}}
 publish:
   script: {type: exec, command: [PLUGIN, /, HUSH], zones: [other.test], proof: off}
+  replying: {type: exec, command: [DIR/replier, HUSH], zones: [other.test], proof: off}
   file: {type: zonefile, path: DIR/zone, reload: [PLUGIN, /, HUSH]}
   bind: {type: nsupdate, command: [PLUGIN, /, HUSH], servers: "REFUSER", key: k}
   knot: {type: knsupdate, command: [PLUGIN, /, HUSH], servers: "REFUSER", key: k}
@@ -43,6 +44,9 @@ publish:
   desec: {type: desec, token: HUSH, PROXY}
   digitalocean: {type: digitalocean, token: HUSH, PROXY}
   dynu: {type: dynu, token: HUSH, PROXY}
+  google:
+    {type: google, project: p, PROXY,
+     credentials: '{"type": "authorized_user", "client_id": "me", "client_secret": "HUSH", "refresh_token": "HUSH"}'}
   hetzner: {type: hetzner, token: HUSH, PROXY}
   ovh: {type: ovh, application_key: me, application_secret: HUSH, consumer_key: HUSH, PROXY}
   route53: {type: route53, access_key: me, secret_key: HUSH, PROXY}
@@ -50,12 +54,12 @@ notify:
   - {name: failing, type: command, command: [PLUGIN, /, HUSH], on: all, wait: 1s}
   - {name: working, type: command, command: [/bin/sh, -c, "cat >>DIR/messages", HUSH], on: [service_degraded], match: down.lb.test, wait: 1s}
   - {type: webhook, url: "http://REFUSER/HUSH", token: HUSH, secret: HUSH, header: {X-Token: HUSH}, on: all, wait: 1s}
-  - {type: alertmanager, url: "http://REFUSER/HUSH", token: HUSH}
-  - {type: ntfy, url: "http://REFUSER/HUSH", token: HUSH}
-  - {type: pagerduty, url: "http://REFUSER/HUSH", token: HUSH}
-  - {type: slack, url: "http://REFUSER/HUSH"}
-  - {type: teams, url: "http://REFUSER/HUSH"}
-  - {type: telegram, url: "http://REFUSER/HUSH", token: HUSH, chat: "1"}
+  - {type: alertmanager, url: "http://REFUSER/HUSH", header: {X-Token: HUSH}, token: HUSH}
+  - {type: ntfy, url: "http://REFUSER/HUSH", header: {X-Token: HUSH}, token: HUSH}
+  - {type: pagerduty, url: "http://REFUSER/HUSH", header: {X-Token: HUSH}, token: HUSH}
+  - {type: slack, url: "http://REFUSER/HUSH", header: {X-Token: HUSH}}
+  - {type: teams, url: "http://REFUSER/HUSH", header: {X-Token: HUSH}}
+  - {type: telegram, url: "http://REFUSER/HUSH", header: {X-Token: HUSH}, token: HUSH, chat: "1"}
   - {type: email, server: "REFUSER", from: a@lb.test, to: b@lb.test, user: me, password: HUSH}
 checks:
   idle: {type: exec, command: [PLUGIN, /none, HUSH]}
@@ -73,8 +77,10 @@ services:
     endpoints: [127.0.0.1]
     checks:
       - {type: http, port: WEB, path: "/?token=HUSH", method: POST, data: password=HUSH, header: {X-Api-Key: HUSH}}
+      - {type: http, port: WEB, path: /basic, auth: {user: me, password: {file: DIR/password}}}
+      - {type: http, port: WEB, path: /bearer, auth: {bearer: {file: DIR/token}}}
       - {type: tcp, port: LINE, send: "AUTH HUSH\n", expect: up}
-  www.other.test: {endpoints: [127.0.0.1], publish: [script, hook, pdns]}
+  www.other.test: {endpoints: [127.0.0.1], publish: [script, replying, hook, pdns]}
 `
 
 // planted finds a secret of plantSecrets, even if its end is cut off.
@@ -102,6 +108,11 @@ func TestNoKeyShowsItsSecret(t *testing.T) {
 		}
 	}
 	write("plugin", "#!/bin/sh\necho \"called with $2\" >&2\ntest ! -e \"$1\"\n")
+	write("replier", `#!/bin/sh
+printf '{"error": {"code": "denied", "text": "refused %s", "advice": "change %s"}}' "$1" "$1"`)
+	write("key", "Private-key-format: v1.3\nAlgorithm: 15 (ED25519)\nPrivateKey: hush9999"+strings.Repeat("A", 35)+"=\n")
+	write("password", "hush9998")
+	write("token", "hush9997")
 	config := strings.NewReplacer(
 		"PROXY", `proxy: "http://me:HUSH@REFUSER"`,
 		// The name of an unnamed check is cut off after 80 bytes, so here the secret comes before the long paths.
@@ -128,6 +139,7 @@ func TestNoKeyShowsItsSecret(t *testing.T) {
 		content, _ := os.ReadFile(filepath.Join(dir, "messages"))
 		return string(content)
 	}
+	says("refused ***", "status", "-o", "json")
 	eventually(t, "a receiver is told", func() bool { return strings.Contains(messages(), "127.0.0.2") })
 
 	t.Run("votes", func(t *testing.T) {
@@ -140,7 +152,7 @@ func TestNoKeyShowsItsSecret(t *testing.T) {
 	})
 	outputs := everyAnswer(t, n, fmt.Sprintf("http://127.0.0.1:%d", api))
 	t.Run("pages", func(t *testing.T) {
-		if all, paged := targetsInPages(t, n, 0), targetsInPages(t, n, 1); len(all) != 8 || !slices.Equal(all, paged) {
+		if all, paged := targetsInPages(t, n, 0), targetsInPages(t, n, 1); len(all) != 10 || !slices.Equal(all, paged) {
 			t.Errorf("the targets are\n%q\nand in pages\n%q", all, paged)
 		}
 	})

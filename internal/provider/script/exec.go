@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // ExecKind describes publishers of the type exec.
@@ -112,6 +113,8 @@ func (o ExecOptions) ask(ctx context.Context, q scriptRequest, body []byte) (scr
 	reply, err := readReply(out.Stdout)
 	switch {
 	case err == nil && reply.Error != nil:
+		reply.Error.Text = text.HideArgumentsIn(reply.Error.Text, o.Command)
+		reply.Error.Advice = text.HideArgumentsIn(reply.Error.Advice, o.Command)
 		return reply, nil
 	case out.Code != 0:
 		return scriptReply{}, provider.FailedCommand(c, out, nil, changes)

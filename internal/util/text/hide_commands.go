@@ -21,13 +21,16 @@ func HideCommand(argv []string) []string {
 const MinSecret = 6
 
 // SecretsInCommand returns the texts to search for in the output of a command: its arguments, and the values of
-// arguments such as --password=VALUE. An argument is split at {}, because the program gets an address there.
+// arguments such as --password=VALUE and -pVALUE. An argument is split at {}, because the program gets an address there.
 func SecretsInCommand(argv []string) (secrets []string) {
 	for _, argument := range argv[min(1, len(argv)):] {
 		for part := range strings.SplitSeq(argument, "{}") {
 			secrets = append(secrets, part)
 			if _, value, isNamed := strings.Cut(part, "="); isNamed {
 				secrets = append(secrets, value)
+			}
+			if len(part) > 2 && part[0] == '-' && part[1] != '-' {
+				secrets = append(secrets, part[2:])
 			}
 		}
 	}

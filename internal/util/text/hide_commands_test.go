@@ -49,9 +49,9 @@ func TestTextWithoutArgumentsStays(t *testing.T) {
 }
 
 func TestHideArgumentsIn(t *testing.T) {
-	argv := []string{"/bin/db", "-u", "sesame", "sesame-seed", "--password=orchid", "db://me:tulips@{}/a"}
-	const output = "/bin/db: -u sesame-seed, orchid and db://me:tulips@192.0.2.1/a are refused"
-	const want = "/bin/db: -u ***, *** and ***192.0.2.1/a are refused"
+	argv := []string{"/bin/db", "-u", "sesame", "sesame-seed", "--password=orchid", "db://me:tulips@{}/a", "-pdaisies"}
+	const output = "/bin/db: -u sesame-seed, daisies, orchid and db://me:tulips@192.0.2.1/a are refused"
+	const want = "/bin/db: -u ***, ***, *** and ***192.0.2.1/a are refused"
 	if got := HideArgumentsIn(output, argv); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
