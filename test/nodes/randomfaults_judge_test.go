@@ -120,6 +120,11 @@ func (j *faultJudge) canReplace(a *watchedAnswer, dead string) bool {
 	return len(up) == len(a.endpoints)-1 || a.priorities && len(up) > 0
 }
 
+// maxCatchUp is the time from the end of the last fault until a node that has restarted answers for strict names. After
+// many failures to send events to a node, the leader's raft waits 10.24 seconds before each further attempt. The node then
+// needs up to a second to notice that it has caught up, and the judge notes a fault only once per second.
+const maxCatchUp = 13 * time.Second
+
 // mayWithhold reports whether a member of a cluster has not answered for a strict name since its start, and has not had
 // the time to catch up with all nodes.
 func (j *faultJudge) mayWithhold(a *watchedAnswer) bool {
@@ -127,7 +132,7 @@ func (j *faultJudge) mayWithhold(a *watchedAnswer) bool {
 		return false
 	}
 	hasAnswered := len(a.got) > 0 && a.asked.After(j.machines[a.node].crashed)
-	return !hasAnswered && (j.frozen || !j.isCalm(time.Now().Add(-maxContact)))
+	return !hasAnswered && (j.frozen || !j.isCalm(time.Now().Add(-maxCatchUp)))
 }
 
 // whyWrong judges the next answer.
