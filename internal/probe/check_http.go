@@ -295,6 +295,9 @@ func (r *run) judgeResponse(ctx context.Context, p httpRequest, a httpResponse) 
 		f.redirect = r.shownRedirect(p, a.value("Location"))
 		f.redirectsToPage = r.redirectsToPage(p, a.value("Location"))
 	}
+	if f.redirectsToPage {
+		f.pagePath = pagePath(p, a.value("Location"))
+	}
 	// A pattern that must match fails if it is given too little text. Only body_not passes for lack of text.
 	switch {
 	case redirects && f.redirect == "":

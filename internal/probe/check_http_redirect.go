@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -15,9 +16,9 @@ import (
 )
 
 // A proxy on port 80 redirects to https without asking its application. So every second probe requests "the page"
-// instead: the check's own path on port 443 of the same address. The user has not configured this request, and it may
-// fail for reasons that clients do not have: a firewall, a private CA, a rate limit, a short timeout. Only the signs of
-// a dead or hung application therefore fail the check.
+// instead, from port 443 of the same address. The user has not configured this request, and it may fail for reasons
+// that clients do not have: a firewall, a private CA, a rate limit, a short timeout. Only the signs of a dead or hung
+// application therefore fail the check.
 //
 // This file has the whole rule. docs/reference/checks.md shows it as a table, and DESIGN.md gives the reasons.
 
@@ -25,7 +26,7 @@ const (
 	// uncountedSilences is how often in a row a quick page may stay silent before that counts as a failure. These
 	// probes keep the regular interval, so a page may be slow for two intervals, for example during a nightly job.
 	uncountedSilences = 2
-	// probesWithoutPage is how many probes ask only port 80 after the page has said nothing about the application.
+	// probesWithoutPage is how many probes ask only port 80 after a possible rate limit or firewall at port 443.
 	probesWithoutPage = 6
 	// limitedFor is how long pages are skipped at an address that may have applied a rate limit to a configured check.
 	limitedFor = 10 * time.Second
@@ -41,7 +42,8 @@ const (
 	pageQuick                  // 2xx or 3xx, in less than half the timeout
 	pageSlow                   // 2xx or 3xx, but later
 	pageBadGateway             // 502 or 504, with which a proxy says that its application is dead
-	pageUnclear                // any other status, or a connection that has ended without a response
+	pageRefused                // a status that may be a rate limit, or a connection that has ended without a response
+	pageOtherStatus            // such as 401, 404 or 500, which may be the usual response of the page
 )
 
 // askedPort80 reports whether a scheduled probe with this result has sent the configured request.
@@ -53,6 +55,14 @@ type pageState struct {
 	isQuick  bool  // the last 2xx or 3xx was quick; a proxy's own errors say nothing about the speed of the page
 	silences uint8 // of a quick page, in a row; at most uncountedSilences
 	skips    uint8 // how many more probes ask only port 80
+
+	hasFailed bool // the page has failed, and neither has the target recovered nor has port 80 failed since
+}
+
+// pageJob is what a probe knows about the page.
+type pageJob struct {
+	pageState
+	path string // empty: the check's own path
 }
 
 // after returns the state after a probe. redirects says whether port 80 has answered with a redirect to the page.
@@ -60,9 +70,20 @@ func (s pageState) after(page pageResult, status rota.Status, redirects bool) pa
 	if page.askedPort80() && status == rota.Up && !redirects {
 		return pageState{}
 	}
-	switch page {
-	case pageNotAsked:
+	if page == pageNotAsked {
 		return s.afterPort80(status)
+	}
+	next := s.afterPage(page)
+	next.hasFailed = s.hasFailed
+	if status == rota.Down || status == rota.Draining {
+		next.hasFailed = !page.askedPort80()
+	}
+	return next
+}
+
+// afterPage returns the state after a request for the page, except for hasFailed.
+func (s pageState) afterPage(page pageResult) pageState {
+	switch page {
 	case pageSilent:
 		if !s.isQuick {
 			return pageState{}
@@ -70,8 +91,10 @@ func (s pageState) after(page pageResult, status rota.Status, redirects bool) pa
 		return pageState{isNext: true, isQuick: true, silences: min(s.silences+1, uncountedSilences)}
 	case pageBadGateway:
 		return pageState{isNext: true, isQuick: s.isQuick}
-	case pageNoHandshake, pageUnclear:
+	case pageNoHandshake, pageRefused:
 		return pageState{isQuick: s.isQuick, skips: probesWithoutPage}
+	case pageOtherStatus:
+		return pageState{isQuick: s.isQuick}
 	}
 	return pageState{isQuick: page == pageQuick}
 }
@@ -83,7 +106,7 @@ func (s pageState) afterPort80(status rota.Status) pageState {
 	case rota.Up:
 		s.skips = max(s.skips, 1) - 1
 	case rota.Down, rota.Draining:
-		s.skips = 0
+		s.skips, s.hasFailed = 0, false
 	}
 	s.isNext = status == rota.Up && s.skips == 0
 	return s
@@ -91,13 +114,19 @@ func (s pageState) afterPort80(status rota.Status) pageState {
 
 // The scheduler's part: which request comes next, when it comes, and whether a redirect counts.
 
-// pageStateForProbe returns the state with which the next probe of e starts.
-func (s *scheduler) pageStateForProbe(e *entry) pageState {
-	page := e.page
-	// A target that is not up needs its page, because the redirect alone gives it no vote.
-	isWorking := e.opinion.Status == rota.Up && e.failures == 0 && page.silences == 0
-	if page.isNext && isWorking && s.limited.has(s.list.addresses.at(int(e.place)), s.now()) {
-		page.isNext = false
+// isWorking reports whether the target is up, and no failure or silence is being confirmed.
+func (e *entry) isWorking() bool {
+	return e.opinion.Status == rota.Up && e.failures == 0 && e.page.silences == 0
+}
+
+// pageJobFor returns what the next probe of e knows about the page.
+func (s *scheduler) pageJobFor(e *entry) pageJob {
+	page := pageJob{pageState: e.page, path: s.pagePaths[e.id()]}
+	if !e.isWorking() {
+		// Otherwise a single 503 between two 502s would let port 80 supply the remaining successes.
+		page.isNext = page.isNext || page.hasFailed
+	} else if page.isNext && s.limited.has(s.list.addresses.at(int(e.place)), s.now()) {
+		page.isNext = false // only for a working target, because the redirect alone gives the others no vote
 	}
 	return page
 }
@@ -107,6 +136,14 @@ func (s *scheduler) pageStateForProbe(e *entry) pageState {
 func (s *scheduler) applyRedirect(e *entry, t *Trace, o rota.Observation) (_ rota.Observation, awaitsPage bool) {
 	if t.mayBeLimitedAtPort443() && e.opinion.Status != rota.Down {
 		s.limited.add(t.Address, s.now())
+	}
+	if t.pagePath != "" {
+		s.pagePaths[e.id()] = t.pagePath
+	} else if t.redirectsToPage {
+		delete(s.pagePaths, e.id())
+	}
+	if e.isWorking() {
+		e.page.hasFailed = false
 	}
 	sawOnlyRedirect := t.redirectsToPage && t.page == pageNotAsked
 	hasTriedPage := e.successes > 0 || e.page.skips > 0 // since the last failure
@@ -126,14 +163,16 @@ func (s *scheduler) pageDue(e *entry, began, now int64) int64 {
 	return max(began+int64(wait), now)
 }
 
-// mayBeLimitedAtPort443 reports whether a rate limit may have refused a configured check of port 443. HAProxy and
-// Apache's mod_evasive refuse with 403. A check that expects such a status has met no limit.
+// mayBeLimitedAtPort443 reports whether a rate limit may have refused a configured check of port 443. A check that
+// expects such a status has met no limit.
 func (t *Trace) mayBeLimitedAtPort443() bool {
-	isRefusal := func(status int) bool {
-		return status == http.StatusForbidden || status == http.StatusTooManyRequests ||
-			status == http.StatusServiceUnavailable
-	}
 	return t.Port == defaultPort(true) && (isRefusal(t.httpStatus) || isRefusal(t.limitStatus))
+}
+
+// isRefusal reports whether a status may come from a rate limit. HAProxy and Apache's mod_evasive refuse with 403.
+func isRefusal(status int) bool {
+	return status == http.StatusForbidden || status == http.StatusTooManyRequests ||
+		status == http.StatusServiceUnavailable
 }
 
 // limitedAddresses has the addresses at which a configured check has recently met a rate limit on port 443.
@@ -176,11 +215,26 @@ func (r *run) redirectsToPage(from httpRequest, location string) bool {
 	return strings.EqualFold(to.Hostname(), asked.Hostname())
 }
 
+// pagePath returns the path of the page behind a redirect, or "" if that is the check's own path. A check of "/" names
+// no page, so the redirect chooses it. If port 80 redirects to /app/, the proxy may answer "/" on port 443 itself.
+func pagePath(from httpRequest, location string) string {
+	to, err := url.Parse(location)
+	if err != nil || from.path != "/" {
+		return ""
+	}
+	path := to.RequestURI()
+	if path == from.path || rota.SentTextProblem("path", path) != "" {
+		return ""
+	}
+	return strings.Clone(path) // the location may share the memory of the response
+}
+
 // addPage requests the page after the redirect has passed. It is for Prober.Once, which has no later probe.
 func (r *run) addPage(ctx context.Context, configured httpRequest, redirect finding) finding {
 	if r.answered.IsZero() {
 		r.answered = r.now() // the response time of a target stays that of the configured request
 	}
+	r.page.path = redirect.pagePath
 	page, _ := r.probePage(ctx, configured)
 	if page.status == rota.Down {
 		return page
@@ -194,7 +248,8 @@ func (r *run) addPage(ctx context.Context, configured httpRequest, redirect find
 // probePage requests the page in place of the configured request. Without a handshake, it returns no finding.
 func (r *run) probePage(ctx context.Context, configured httpRequest) (f finding, hasFinding bool) {
 	host := strings.TrimSuffix(r.headerFields(configured)[0].Value, ":80")
-	request := httpRequest{tls: true, method: http.MethodGet, host: host, path: configured.path, crossOrigin: true}
+	path := cmp.Or(r.page.path, configured.path)
+	request := httpRequest{tls: true, method: http.MethodGet, host: host, path: path, crossOrigin: true}
 	if configured.method == http.MethodHead {
 		request.method = http.MethodHead
 	}
@@ -222,17 +277,20 @@ func (r *run) probePage(ctx context.Context, configured httpRequest) (f finding,
 // judgePage turns the response of the page, or the lack of a response after the handshake, into a finding.
 func (r *run) judgePage(request httpRequest, response httpResponse, took time.Duration) (finding, pageResult) {
 	const withStatus = "status %d after the redirect to https"
+	const withHarmlessStatus = withStatus + ", which does not fail the check"
 	switch status := response.status; {
 	case !response.headComplete && timedOut(response.err):
 		return r.judgeSilentPage(), pageSilent
 	case !response.headComplete:
-		return up("no valid response after the redirect to https, which does not fail the check"), pageUnclear
+		return up("no valid response after the redirect to https, which does not fail the check"), pageRefused
 	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout:
 		f := down(rota.ClassStatus, withStatus, status)
 		f.httpStatus = status
 		return f, pageBadGateway
+	case isRefusal(status):
+		return up(withHarmlessStatus, status), pageRefused
 	case status < 200 || status > 399:
-		return up(withStatus+", which does not fail the check", status), pageUnclear
+		return up(withHarmlessStatus, status), pageOtherStatus
 	}
 
 	f := up(withStatus, response.status)

@@ -91,6 +91,7 @@ func (w *redirectingProxies) ServeHTTP(out http.ResponseWriter, r *http.Request)
 	w.mu.Lock()
 	w.requests = append(w.requests, proxyRequest{r, time.Since(w.began)})
 	reply, delay, _ := strings.Cut(w.reply(r), "/")
+	location := w.location
 	w.mu.Unlock()
 	wait, _ := time.ParseDuration(delay)
 	time.Sleep(wait)
@@ -105,7 +106,7 @@ func (w *redirectingProxies) ServeHTTP(out http.ResponseWriter, r *http.Request)
 		reply = "301"
 	}
 	status, _ := strconv.Atoi(reply)
-	out.Header().Set("Location", cmp.Or(w.location, "https://"+r.Host+r.RequestURI))
+	out.Header().Set("Location", cmp.Or(location, "https://"+r.Host+r.RequestURI))
 	out.WriteHeader(status)
 }
 
@@ -187,11 +188,13 @@ func TestProbesBehindARedirect(t *testing.T) {
 		"port 80 fails":              {"301 500 refuse 301", "200", "80 443 up 80 down 80 80 443 80 up 443"},
 		"port 80 stays dead":         {"301 drop", "200", "80 443 up 80 down 80 80 80"},
 		"port 80 drains":             {"301 drain drain 301", "200", "80 443 up 80 draining 80 80 443 80 up"},
-		"the page fails":             {"301", "200 502 504 200", "80 443 up 80 443 down 443 443 80 up 443"},
+		"the page fails":             {"301", "200 502 504 200", "80 443 up 80 443 down 443 443 443 up 80 443"},
 		"502 from the start":         {"301", "502", "80 443 down 443 443"},
 		"only the proxy returns":     {"301 refuse 301", "200 502", "80 443 up 80 down 80 443 443 443"},
 		"3xx passes":                 {"301", "302", "80 443 up 80 443 80"},
-		"500 passes":                 {"301", "500", "80 443 up" + six + "443" + six + "443"},
+		"500 passes":                 {"301", "500", "80 443 up 80 443 80 443"},
+		"401 and 404 skip nothing":   {"301", "401 404 502", "80 443 up 80 443 80 443 down"},
+		"429 passes":                 {"301", "429", "80 443 up" + six + "443" + six + "443"},
 		"503 passes":                 {"301", "200 503 200", "80 443 up 80 443" + six + "443 80 443"},
 		"403 passes":                 {"301", "403 502", "80 443 up" + six + "443 down"},
 		"a closed connection passes": {"301", "close", "80 443 up" + six + "443"},
@@ -204,12 +207,20 @@ func TestProbesBehindARedirect(t *testing.T) {
 		},
 		"port 80 needs its whole timeout": {"301/2.5s", "drop", "80 443 80 down 80 80 up"},
 
+		"one 503 between 502s":          {"301", "502 503 502", "80 443 down 443 443 443 443"},
+		"one 200 between 502s":          {"301", "502 200 502", "80 443 down 443 443 443 443"},
+		"one lost handshake after 502":  {"301", "502 drop 502", "80 443 down 443 80 443 443 443"},
+		"only 503 after 502":            {"301", "502 503", "80 443 down 443 443 up" + six + "443"},
+		"a firewall after 502":          {"301", "502 drop", "80 443 down 443 80 443 80 up" + six + "443"},
+		"a firewall and a slow port 80": {"301/2.5s", "502 drop", "80 443 down 443 80 80 80 up"},
+		"an old 502 is forgotten":       {"301 301 500 301", "502 200", "80 443 down 443 443 up 80 443 80 down 80 443 80 up"},
+
 		"a quick page hangs":          {"301", "200/1.4s silent", "80 443 up 80 443 443 443 down 443"},
-		"a hung page returns":         {"301", "200 silent silent silent 200", "80 443 up 80 443 443 443 down 443 80 up"},
+		"a hung page returns":         {"301", "200 silent silent silent 200", "80 443 up 80 443 443 443 down 443 443 up 80"},
 		"two silences, twice":         {"301", "200 silent silent 200 silent silent 200", "80 443 up 80 443 443 443 80 443 443 443 80"},
 		"a slow page is silent":       {"301", "200 200/1.6s silent", "80 443 up 80 443 80 443 80 443 80 443 80"},
 		"a page has never answered":   {"301", "silent", "80 443 up 80 443 80 443 80 443 80"},
-		"502 makes no page quick":     {"301", "silent 502 silent", "80 443 up 80 443 down 443 80 up 443 80 443 80"},
+		"502 makes no page quick":     {"301", "silent 502 silent", "80 443 up 80 443 down 443 443 up 80 443 80 443 80"},
 		"502 leaves a page quick":     {"301", "200 502 silent", "80 443 up 80 443 down 443 443 443 443"},
 		"a late 502 fails":            {"301", "200 502/2.5s", "80 443 up 80 443 down"},
 		"silence ends in a dead host": {"301 301 drop", "200 silent drop", "80 443 up 80 443 443 80 down"},
@@ -224,6 +235,61 @@ func TestProbesBehindARedirect(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPathOfThePage(t *testing.T) {
+	for name, c := range map[string]struct{ check, redirect, want string }{
+		"no path":            {"", "/app/?a", "/app/?a"},
+		"the root":           {"/", "/app/", "/app/"},
+		"the usual redirect": {"/", "/", "/"},
+		"a path of its own":  {"/health", "/app/", "/health"},
+		"a malformed query":  {"/", "/app/?a b", "/"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, check := newRedirectingProxies(t), plainCheck("www")
+				w.location, check.Path = "https://www"+c.redirect, c.check
+				w.reply = redirectTo(func(r *http.Request) string {
+					if r.RequestURI == c.want {
+						return "502"
+					}
+					return "302"
+				})
+				p, target := New(Options{Network: w}), rota.NewTarget(mainProxy, check)
+				if trace := p.Once(t.Context(), target); trace.Observation.Status != rota.Down {
+					t.Errorf("a single probe says %s", verdict(trace))
+				}
+				p.Set([]rota.Target{target})
+				runProber(t, p)
+				time.Sleep(time.Minute)
+				if o := p.Report().Opinion(target.ID); o.Status != rota.Down {
+					t.Errorf("the vote is %+v", o)
+				}
+			})
+		})
+	}
+}
+
+func TestPageFollowsAChangedRedirect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, asked := newRedirectingProxies(t), ""
+		w.reply = redirectTo(func(r *http.Request) string {
+			asked = r.RequestURI
+			return "200"
+		})
+		p := New(Options{Network: w})
+		p.Set([]rota.Target{rota.NewTarget(mainProxy, plainCheck("www"))})
+		runProber(t, p)
+		for _, path := range []string{"/app/", "/new/", "/"} {
+			w.change(func() { w.location = "https://www" + path })
+			time.Sleep(time.Minute)
+			w.change(func() {
+				if asked != path {
+					t.Errorf("the page is %s, want %s", asked, path)
+				}
+			})
+		}
+	})
 }
 
 func TestTimesBehindARedirect(t *testing.T) {
@@ -540,5 +606,22 @@ func TestRedirectToHTTPS(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestOnlyAnUnusualPathNeedsMemory(t *testing.T) {
+	if path := pagePath(httpRequest{path: "/"}, "https://www"); path != "" {
+		t.Errorf("the usual redirect stores the path %q", path)
+	}
+
+	p, target := New(Options{}), rota.NewTarget(mainProxy, plainCheck("www"))
+	p.Set([]rota.Target{target})
+	s := newScheduler(p, nil)
+	s.applyTargets()
+	s.pagePaths[target.ID] = "/app/"
+	p.Set(nil)
+	s.applyTargets()
+	if len(s.pagePaths) != 0 {
+		t.Errorf("a removed target has left %v", s.pagePaths)
 	}
 }

@@ -88,7 +88,7 @@ type job struct {
 	state *probeState
 
 	measures rota.RuleSet
-	page     pageState
+	page     pageJob
 }
 
 // canRunInLoop reports whether the probe can run in the event loop. Looking up an interface or reading a file would

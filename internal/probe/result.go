@@ -33,7 +33,8 @@ type finding struct {
 	sawHTTPS   bool   // of up: readiness.Probe.SawHTTPS
 	unexamined string // of up: readiness.Probe.Unexamined; see withUnexamined
 
-	redirectsToPage bool // of up: see run.redirectsToPage
+	redirectsToPage bool   // of up: see run.redirectsToPage
+	pagePath        string // with redirectsToPage: see pagePath
 }
 
 // withUnexamined adds to a success which part of the check could not be applied, and what helps. The probe stays a

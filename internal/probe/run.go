@@ -22,7 +22,7 @@ type run struct {
 	ping            *pinger
 	loop            loopIO // nil: the probe runs on a goroutine
 	afterDisconnect bool   // the target has closed the watched connection; if this probe fails, the target is down at once
-	page            pageState
+	page            pageJob
 	trace           *Trace
 	measures        rota.RuleSet
 	state           *probeState   // nil: nothing is kept for the next probe
@@ -119,7 +119,7 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 	}
 	t.onlyThisCheck, t.limitStatus = f.onlyThisCheck, f.limitStatus
 	t.httpStatus, t.redirect, t.unexamined = f.httpStatus, f.redirect, f.unexamined
-	t.sawHTTPS, t.redirectsToPage = f.sawHTTPS, f.redirectsToPage
+	t.sawHTTPS, t.redirectsToPage, t.pagePath = f.sawHTTPS, f.redirectsToPage, f.pagePath
 	if f.noRoute {
 		t.noRouteFrom = new(r.from)
 	}

@@ -69,6 +69,7 @@ type scheduler struct {
 	joint             jointVotes
 	shared            sharedFailures
 	limited           limitedAddresses
+	pagePaths         map[rota.TargetID]string // only of the few targets whose page is not the check's own path
 	pacer             pacer
 	routes4, routes6  familyRoutes
 	changedOpinions   []*rota.Opinion // with a new status, not yet logged
@@ -86,6 +87,8 @@ func newScheduler(p *Prober, ping *pinger) *scheduler {
 		doubts: doubts{of: map[rota.TargetID]*doubt{}, contactChanged: true},
 		joint:  jointVotes{of: map[rota.TargetID]*jointVote{}},
 		shared: sharedFailures{starting: map[portKey]*closedPort{}},
+
+		pagePaths: map[rota.TargetID]string{},
 	}
 }
 
@@ -222,7 +225,7 @@ func (s *scheduler) start(ctx context.Context, e *entry) {
 	}
 	s.launch(ctx, e, job{
 		id: e.id(), addr: s.list.addresses.at(int(e.place)), plan: e.plan, state: e.state,
-		measures: s.measured[e.id()].rules, page: s.pageStateForProbe(e),
+		measures: s.measured[e.id()].rules, page: s.pageJobFor(e),
 	})
 	if s.probesAtOnce(e) > 1 {
 		s.planOverlap(ctx, e)
@@ -369,7 +372,7 @@ func (s *scheduler) launchOverlapping(ctx context.Context, e *entry) {
 	e.overlap.running = append(e.overlap.running, more)
 	s.p.stats.started(e.plan.check.Kind, 0)
 	s.launch(ctx, more, job{ // the first probe has the probeState
-		id: e.id(), addr: s.list.addresses.at(int(e.place)), plan: e.plan, page: s.pageStateForProbe(e),
+		id: e.id(), addr: s.list.addresses.at(int(e.place)), plan: e.plan, page: s.pageJobFor(e),
 	})
 }
 

@@ -43,7 +43,8 @@ type Trace struct {
 
 	// See check_http_redirect.go.
 	page            pageResult
-	redirectsToPage bool // of the finding
+	redirectsToPage bool   // of the finding
+	pagePath        string // of the finding
 
 	loads []rota.Measurement
 
