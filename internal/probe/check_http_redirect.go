@@ -30,6 +30,9 @@ const (
 	probesWithoutPage = 6
 	// limitedFor is how long pages are skipped at an address that may have applied a rate limit to a configured check.
 	limitedFor = 10 * time.Second
+	// limitedWithoutVoteFor replaces limitedFor for a target that has no vote, and needs its page to get a vote. It is
+	// long enough for the next fast probe of the configured check.
+	limitedWithoutVoteFor = 2 * time.Second
 )
 
 // pageResult is the outcome of a request for the page.
@@ -122,11 +125,16 @@ func (e *entry) isWorking() bool {
 // pageJobFor returns what the next probe of e knows about the page.
 func (s *scheduler) pageJobFor(e *entry) pageJob {
 	page := pageJob{pageState: e.page, path: s.pagePaths[e.id()]}
-	if !e.isWorking() {
-		// Otherwise a single 503 between two 502s would let port 80 supply the remaining successes.
-		page.isNext = page.isNext || page.hasFailed
-	} else if page.isNext && s.limited.has(s.list.addresses.at(int(e.place)), s.now()) {
-		page.isNext = false // only for a working target, because the redirect alone gives the others no vote
+	mustPause := func(pause time.Duration) bool {
+		return s.limited.has(s.list.addresses.at(int(e.place)), s.now(), pause)
+	}
+	switch {
+	case e.isWorking():
+		page.isNext = page.isNext && !mustPause(limitedFor)
+	case page.hasFailed: // otherwise port 80 would supply the remaining successes after a single 503
+		page.isNext = true
+	case e.opinion.Status == rota.Unknown:
+		page.isNext = page.isNext && !mustPause(limitedWithoutVoteFor)
 	}
 	return page
 }
@@ -195,7 +203,10 @@ func (l *limitedAddresses) add(addr netip.Addr, now int64) {
 	l.until[addr] = now + int64(limitedFor)
 }
 
-func (l *limitedAddresses) has(addr netip.Addr, now int64) bool { return now < l.until[addr] }
+// has reports whether the last refusal at an address is less than a pause ago. The pause is at most limitedFor.
+func (l *limitedAddresses) has(addr netip.Addr, now int64, pause time.Duration) bool {
+	return now < l.until[addr]-int64(limitedFor-pause)
+}
 
 // The probe's part: the request for the page, and its finding.
 

@@ -625,3 +625,39 @@ func TestOnlyAnUnusualPathNeedsMemory(t *testing.T) {
 		t.Errorf("a removed target has left %v", s.pagePaths)
 	}
 }
+
+// After a start, all names of a server ask their pages within a few seconds.
+func TestFirstPagesLeaveRoomForAConfiguredCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, lastRequest := newRedirectingProxies(t), time.Time{}
+		w.reply = redirectTo(func(*http.Request) string {
+			sinceLast := time.Since(lastRequest)
+			lastRequest = time.Now()
+			if sinceLast < 500*time.Millisecond {
+				return "503"
+			}
+			return "200"
+		})
+		shopCheck := plainCheck("shop")
+		shopCheck.Interval = 3 * time.Second // so that it meets the first pages, whatever its phase is
+		shopCheck.Kind, shopCheck.Port, shopCheck.Verify = rota.KindHTTPS, 443, rota.VerifyNone
+		all := []rota.Target{rota.NewTarget(mainProxy, shopCheck)}
+		for n := range 48 {
+			all = append(all, rota.NewTarget(mainProxy, plainCheck(fmt.Sprint("www", n))))
+		}
+		p := New(Options{Network: w})
+		p.Set(all)
+		runProber(t, p)
+		for range 180 {
+			time.Sleep(time.Second)
+			if o := p.Report().Opinion(all[0].ID); o != nil && o.Status == rota.Down {
+				t.Fatalf("the https check is down: %s", o.Reason)
+			}
+		}
+		for _, o := range p.Report().Opinions {
+			if o.Status != rota.Up {
+				t.Errorf("%s is %v", o.Target, o.Status)
+			}
+		}
+	})
+}
