@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -116,15 +117,15 @@ func (o *reportOptions) report(ctx context.Context, f format, req api.SayRequest
 	for first := true; ; first = false {
 		req.Seq++
 		req.Sent = o.ui.now().UTC()
-		var reply api.SayReply
-		err := cl.Call(ctx, http.MethodPost, "/api/v1/opinions", nil, req, &reply)
+		next := time.Now().Add(o.every)
+		reply, err := o.send(ctx, cl, req)
 		switch {
 		case o.every == 0 && err != nil:
 			return err
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
-			o.ui.say("rota: the report failed, next try in %v: %v", o.every, err)
+			o.ui.say("rota: the report failed, next try in %v: %v", max(time.Until(next), 0).Round(time.Second), err)
 		case first:
 			if err := o.ui.show(f, reply, func(b *strings.Builder) { writeSaid(b, reply) }); err != nil {
 				return err
@@ -133,10 +134,25 @@ func (o *reportOptions) report(ctx context.Context, f format, req api.SayRequest
 				o.ui.say("rota: %s", w)
 			}
 		}
-		if o.every == 0 || clock.Pause(ctx, o.every, nil) != nil {
+		if o.every == 0 || clock.Pause(ctx, time.Until(next), nil) != nil {
 			return nil
 		}
 	}
+}
+
+// minReportTimeout is the least time for a repeated report. It allows for a new connection over a slow line.
+const minReportTimeout = 10 * time.Second
+
+// send sends one report. A repeated report is given up when the next report is due: its node may have lost its power,
+// and the host would count as silent while it waits.
+func (o *reportOptions) send(ctx context.Context, cl *client.Client, req api.SayRequest) (reply api.SayReply, err error) {
+	if o.every > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, max(o.every, minReportTimeout))
+		defer cancel()
+	}
+	err = cl.Call(ctx, http.MethodPost, "/api/v1/opinions", nil, req, &reply)
+	return reply, err
 }
 
 // tooSeldom returns a warning for each endpoint whose report expires before the next one.
