@@ -33,7 +33,12 @@ jobs:
       - run: go -C terraform test ./...
 
   # Adds the check of generated files, real name servers and the race detector, in the container of the nightly run.
+  # Tests in virtual time keep the processors busy, which would disturb the tests in real time.
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        time: [virtual, real]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
@@ -52,3 +57,4 @@ jobs:
       - run: scripts/kubelet --delegate && .ci/run
         env:
           ROTA_KUBERNETES: required
+          ROTA_TESTS_ONLY: ${{ matrix.time }}

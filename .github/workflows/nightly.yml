@@ -11,6 +11,10 @@ permissions:
 
 jobs:
   all:
+    strategy:
+      fail-fast: false
+      matrix:
+        time: [virtual, real]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
@@ -29,6 +33,7 @@ jobs:
       - run: scripts/kubelet --delegate && .ci/run --nightly # includes lint and --full
         env:
           ROTA_KUBERNETES: required
+          ROTA_TESTS_ONLY: ${{ matrix.time }}
       - name: Keep the inputs on which a fuzz target has failed
         if: failure()
         uses: actions/upload-artifact@v7

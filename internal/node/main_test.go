@@ -6,8 +6,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
-//rota:split these tests take long, and most of them run in virtual time
-
 func TestMain(m *testing.M) { nodetest.Main(m, openForTest) }
 
 func openForTest(s nodetest.Setup) (nodetest.Program, error) {

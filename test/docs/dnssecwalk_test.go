@@ -48,12 +48,12 @@ var walkActs = []string{
 // The acts of zonekeys.TestOperatorNeverMakesZoneBogus with real programs, in an order that a seed chooses. Unbound refuses no answer.
 func TestOperatorWalkWithUnbound(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	peers.Program(t, "unbound", "unbound")
 	peers.Program(t, "knotd", "knot")
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			s := begin(t)
 			do := func(command string) {
 				t.Log(command)

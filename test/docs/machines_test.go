@@ -139,24 +139,24 @@ func (m machines) copy(t *testing.T, from, file, network, dir string) {
 // The guides about clusters work as they are written, from the state that the first steps leave. A mistake on the way damages nothing.
 func TestSeveralMachines(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	t.Run("two-sites.md", func(t *testing.T) {
-		t.Parallel()
+		testhelp.Parallel(t)
 		m := bootMachines(t, "docs/start/own-name-server.md", "fra")
 		m.follow(t, "docs/guides/two-sites.md")
 	})
 	t.Run("cluster.md", func(t *testing.T) {
-		t.Parallel()
+		testhelp.Parallel(t)
 		m := bootMachines(t, "docs/start/your-name-server.md", "fra", "sto")
 		m.follow(t, "docs/guides/cluster.md")
 	})
 	t.Run("mistakes", func(t *testing.T) {
-		t.Parallel()
+		testhelp.Parallel(t)
 		m := bootMachines(t, "docs/start/own-name-server.md", "fra")
 		m.follow(t, "test/docs/machines/mistakes.md")
 	})
 	t.Run("secrets", func(t *testing.T) {
-		t.Parallel()
+		testhelp.Parallel(t)
 		m := bootMachines(t, "docs/start/own-name-server.md", "fra")
 		m.follow(t, "test/docs/machines/secrets.md")
 	})

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // greetInTwoLines serves one client as Postfix's postscreen does: it hangs up if the client speaks between the lines.
@@ -38,7 +40,7 @@ func TestMailRecipeWaitsForTheWholeGreeting(t *testing.T) {
 	}
 	for lastLine, want := range map[string]string{"220 mail.example.org ESMTP": "\nup: ", "554 No service": "\nDOWN: "} {
 		t.Run(lastLine, func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)

@@ -25,10 +25,10 @@ var nodesAgree = step{at: "the nodes agree", command: "rota cluster verify", sho
 // The machine ams routes between the sites, and runs BIND, Unbound and the client.
 func TestPostgreSQLAtTwoSites(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	for _, dns := range []string{withBIND, withOwnNameServer} {
 		t.Run(dns, func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			m := bootDatabases(t)
 			ams, fra, sto := m["ams"], m["fra"], m["sto"]
 			follow := func(section string) { m.follow(t, postgreSQLGuide+"#"+section) }

@@ -38,10 +38,10 @@ const onTerminal = `set -o pipefail; script -qec "stty cols 80 rows 24; rota ${*
 // Each lab runs in an empty folder and a network of its own.
 func TestSessions(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	for _, page := range files(t, labs, testingPage) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			s := begin(t)
 			if page == testingPage {
 				s.must(t, "a terminal for rota", "rota() ("+onTerminal+")")

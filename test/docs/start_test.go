@@ -47,7 +47,7 @@ var nextSteps = map[string][]part{
 
 // The first steps and the guides after them work as they are written: on Debian, with systemd, the shipped unit, Debian's BIND and default settings.
 func TestStart(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	peers.Program(t, "systemctl", "systemd")
 	peers.Program(t, "named", "bind9")
 	peers.Program(t, "pebble", "pebble")
@@ -59,7 +59,7 @@ func TestStart(t *testing.T) {
 	}
 	for _, page := range files(t, startPages) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			dir := t.TempDir()
 			shipped := exec.Command("cp", "-t", dir, path, "config/rota.service", "deploy/linux/rota.yaml", "test/docs/start.sh")
 			shipped.Dir = root

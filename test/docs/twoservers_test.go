@@ -11,7 +11,7 @@ import (
 // The machine ams plays the internet: it routes between the servers, and runs their resolver and the mock of Cloudflare.
 func TestTwoServers(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	dir := t.TempDir()
 	runInRoot(t, "cp", "-t", dir, "test/docs/walkthrough.sh", "test/docs/webserver.sh")
 	buildCloudflareMock(t, filepath.Join(dir, "cloudflare"))

@@ -39,7 +39,7 @@ var walkthroughs = []struct {
 // The examples work as they are written, under the systemd unit, on the machine that the first steps leave.
 func TestWalkthroughs(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	peers.Program(t, "systemctl", "systemd")
 	peers.Program(t, "named", "bind9")
 	peers.Program(t, "unbound", "unbound")
@@ -50,7 +50,7 @@ func TestWalkthroughs(t *testing.T) {
 	}
 	for _, w := range walkthroughs {
 		t.Run(filepath.Base(w.page), func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			dir := t.TempDir()
 			runInRoot(t, "cp", "-t", dir, path, "config/rota.service", "deploy/linux/rota.yaml", "test/docs/start.sh", "test/docs/walkthrough.sh")
 			switch w.prepare {

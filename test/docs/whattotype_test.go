@@ -151,7 +151,7 @@ type row struct {
 // Every command in the table "Failures that you must repair" solves the problem in its row.
 func TestWhatToType(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	_, table, ok := strings.Cut(read(t, "docs/repair/recovery.md"), "\n| what happened |")
 	if !ok {
 		t.Fatal("docs/repair/recovery.md has no table of what happened")
@@ -185,7 +185,7 @@ func TestWhatToType(t *testing.T) {
 		}
 	}
 	t.Run("one cluster", func(t *testing.T) {
-		t.Parallel()
+		testhelp.Parallel(t)
 		s := begin(t)
 		s.must(t, "words", stage)
 		s.must(t, "three nodes", "three")
@@ -197,7 +197,7 @@ func TestWhatToType(t *testing.T) {
 	})
 	for _, r := range others {
 		t.Run(r.happened, func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			s := begin(t)
 			s.must(t, "words", stage)
 			s.play(t, r)

@@ -122,7 +122,7 @@ func acceptsCertificate(t *testing.T, to *instance, protocol, cluster string, ce
 // rota's own agents at one node: they join with tokens, have the site that they report, vote by sites, and can do nothing else. After a reload
 // without its name, an agent is refused.
 func TestAgents(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	duties, e := startHealthEndpoints(t, 2)
 	one := instances(t, agentsConfig(12*time.Second, "ams1, ams2, fra1", e), "home")[0]
 	one.env = append(one.env, "SITE=home")
@@ -205,7 +205,7 @@ func TestAgents(t *testing.T) {
 // rota's own agents at three nodes: if the node that they report to dies, they use the next one, whichever node leads.
 func TestAgentsOfThreeNodes(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	duties, e := startHealthEndpoints(t, 3)
 	all := instances(t, agentsConfig(45*time.Second, "agent-ams, agent-fra, agent-gru", e), "n1", "n2", "n3")
 	for n, site := range []string{"ams", "fra", "nyc"} {

@@ -15,7 +15,7 @@ import (
 // With manual failback BIND keeps the standby when the primary has returned, also after a restart, until a person says so. The hints follow.
 func TestBindManualFailback(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	b := startBind(t, "")

@@ -18,7 +18,7 @@ import (
 // renamed, and it continues.
 func TestTwoCopiesOfOneConfiguration(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	b := startBind(t, `_rota 60 IN TXT "owner=e2e epoch=7 seq=3 by=0011223344556677"`+"\n")

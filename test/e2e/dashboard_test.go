@@ -25,7 +25,7 @@ import (
 // A Prometheus with the alerts of config/alerts.yaml reads a cluster, and is asked every query of the dashboard. With a dead endpoint each has a result.
 // Without a leader, and without any node, no panel is green.
 func TestDashboardAndAlerts(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	prometheus := peers.Program(t, "prometheus", "prometheus")
 	dir := t.TempDir()
 	token := filepath.Join(dir, "token")

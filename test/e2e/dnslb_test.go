@@ -49,7 +49,7 @@ var indexOf = regexp.MustCompile(`index: (\d+)`)
 // with the command lines of old clusters. Members answer DNS queries all the time.
 func TestRecipe(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	ca := newAuthority(t, "our own CA")
 	_, endpoints := startHealthEndpoints(t, 3)
 	all := instances(t, dnslbConfig(ca, endpoints), "identifier_1", "identifier_2", "identifier_3")
@@ -233,7 +233,7 @@ func TestRecipe(t *testing.T) {
 // A node that lost its disk and starts with --bootstrap creates no second cluster, because its configuration has the addresses of the first.
 func TestRecipeSecondBootstrap(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	ca := newAuthority(t, "our own CA")
 	_, endpoints := startHealthEndpoints(t, 2)
 	peer := loopback(t)

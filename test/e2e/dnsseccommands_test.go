@@ -12,11 +12,12 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The commands of the guide, with a wrong DS record and a parent that cannot be asked.
 func TestDNSSECCommands(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	wrong := signedChild + " 1 DS 1 13 2 " + strings.Repeat("0", 64)
 	parent := peers.Start(t, peers.Knot, peers.Config{Zones: []peers.Zone{{Name: signedParent, Text: "lb NS ns1\n" + wrong}}})
 	n := newNode(t, fmt.Sprintf(`

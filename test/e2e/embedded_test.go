@@ -54,7 +54,7 @@ func startThree(t *testing.T, port int) []*peers.Nginx {
 // The address of an endpoint is removed when it dies, and returns with it. This is the same if it is killed, hangs or returns errors (as in
 // rrdnsd's tests).
 func TestEmbeddedFailureLeavesAndReturns(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	n := newNode(t, embedded(port, ""))
@@ -78,7 +78,7 @@ func TestEmbeddedFailureLeavesAndReturns(t *testing.T) {
 
 // If all endpoints die, the records stay (as in rrdnsd's tests).
 func TestEmbeddedNeverEmpty(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	n := newNode(t, embedded(port, ""))
@@ -106,7 +106,7 @@ func settled(n *node) bool {
 // A node that is killed during a change, and started while one of three endpoints is down, never answers with the dead address.
 func TestEmbeddedKillNine(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	n := newNode(t, embedded(port, ""))
@@ -131,7 +131,7 @@ func TestEmbeddedKillNine(t *testing.T) {
 
 // An override counts at once, survives a restart, is shown beside the verdict, and ends by `rota ready`.
 func TestEmbeddedOverride(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	startThree(t, port)
 	n := newNode(t, embedded(port, ""))
@@ -156,7 +156,7 @@ func TestEmbeddedOverride(t *testing.T) {
 
 // At a reload, a file with errors changes nothing and is reported; a valid one is applied completely.
 func TestEmbeddedReload(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	startThree(t, port)
 	n := newNode(t, embedded(port, ""))
@@ -178,7 +178,7 @@ func TestEmbeddedReload(t *testing.T) {
 
 // SIGTERM stops the node with exit code 0.
 func TestEmbeddedStop(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	startThree(t, port)
 	n := newNode(t, embedded(port, ""))
@@ -190,7 +190,7 @@ func TestEmbeddedStop(t *testing.T) {
 
 // config/min-embedded.yaml works unchanged, on port 53 in its own network namespace.
 func TestMinimalEmbedded(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	file, err := filepath.Abs("../../config/min-embedded.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -217,7 +217,7 @@ func TestMinimalEmbedded(t *testing.T) {
 
 // The demo shows its steps, and ends at Ctrl-C. demo.TestDemoRunsForItsWholeLength lets it end by itself.
 func TestDemo(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	tooShort := begin(t, &testhelp.Buffer{}, nil, "demo", "--for", "1s")
 	if code := tooShort.wait(t); code == 0 || !strings.Contains(tooShort.log.String(), "--for 1s is too short") {
 		t.Errorf("a demo of one second ended with %d:\n%s", code, tooShort.log)

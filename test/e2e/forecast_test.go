@@ -33,14 +33,14 @@ const (
 // After each step of a random outage, real processes come to the verdicts and answers that `rota test` has foretold.
 func TestForecastAnswers(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	// With these seeds no two hosts change together, so the order of verdicts is certain.
 	for seed, steps := range map[uint64]string{
 		5:  "[reload next.yaml down 10.78.0.21 up 10.78.0.21 error 10.78.0.10]",
 		18: "[down 10.78.0.10 refuse 10.78.0.20 up 10.78.0.20 up 10.78.0.10]",
 	} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			p := newOutagePlan(seed, false)
 			p.addCertainSteps(t, 4)
 			t.Log(p)

@@ -13,7 +13,7 @@ import (
 // others can freeze itself.
 func TestFreeze(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true})
 	e := c.endpoints
 	old := c.leader()

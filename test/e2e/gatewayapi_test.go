@@ -242,7 +242,7 @@ func (l *gatewayLab) follow(heading string) {
 // TestMoveToGatewayAPI follows docs/guides/gateway-api.md, and then makes the mistakes that a name has to survive.
 func TestMoveToGatewayAPI(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const www = "www.example.org"
 	l := startGatewayLab(t)
 	l.answers(www, ingressAddress)

@@ -117,7 +117,7 @@ func (f gatewayFault) host() string { return f.application + ".example.org" }
 // TestFaultsBehindTraefik compares what curl gets at the cluster's address with what rota answers and reports.
 func TestFaultsBehindTraefik(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	var hosts []string
 	objects, keys := "", selfSignedKeys(t)
 	for _, f := range gatewayFaults {
@@ -179,7 +179,7 @@ spec:
 // TestCheckOnEveryRouteBehindTraefik follows the manual's advice for hosts that have one object for / and one for /api.
 func TestCheckOnEveryRouteBehindTraefik(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const check, isRejected = `rota-dns.org/check: "http://{}:80/"`, `--patch=[{"op": "add", "path": "/spec/parentRefs/0/sectionName", "value": "a"}]`
 	cases := []struct {
 		app, kind           string

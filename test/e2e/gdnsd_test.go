@@ -18,6 +18,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/testutil/mmdb"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // gdnsdConfig has a random order of three or four datacenters for each ANY. Each client always has one that is up.
@@ -64,7 +65,7 @@ plugins => {
 
 // rota with a converted configuration gives each client the answer of gdnsd, also while datacenters are down.
 func TestMigratedGdnsd(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	program, dir := peers.Program(t, "gdnsd", "gdnsd"), t.TempDir()
 	host := newTestNetwork(t).machine("ns") // rota looks up the aliases, and must reach no real resolver
 	old := fmt.Sprintf("127.0.0.1:%d", peers.FreePort(t))

@@ -168,7 +168,7 @@ services:
 // or incomplete reports count.
 func TestHealthagents(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	ca := newAuthority(t, "our agents' CA")
 	var e []string // there are no servers: only the reports of the agents count
 	for range 4 {
@@ -303,7 +303,7 @@ func TestHealthagents(t *testing.T) {
 // for later ones and for a larger cluster.
 func TestThreeInstances(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	ca := newAuthority(t, "our agents' CA")
 	duties, e := startHealthEndpoints(t, 4)
 	byAddress := map[string]*healthEndpoint{}

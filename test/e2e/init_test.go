@@ -13,12 +13,13 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Somebody has a name with two addresses in a BIND that accepts signed updates. `rota init` writes a configuration with which `rota run` removes the address
 // of a dead web server. It changes nothing in the DNS.
 func TestInit(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	two := []string{"127.0.0.2", "127.0.0.3"}
 	port := peers.FreePort(t, two...)
 	servers := []*peers.Nginx{

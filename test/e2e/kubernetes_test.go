@@ -214,7 +214,7 @@ func (m *manual) remove(namespace, command string) {
 
 // "Install rota with Helm" with the chart, and the days after it.
 func TestKubernetesChart(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	const name = "web.lb.example.org"
 	m := newManual(t, 2)
 	steps := m.commands("Install rota with Helm")
@@ -351,7 +351,7 @@ func (m *manual) aloneThenRaft(install string) {
 // "Install rota with Helm" with rota.yaml, and then the other manifests.
 func TestKubernetesManifests(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const name = "web.lb.example.net"
 	m := newManual(t, 2)
 	steps := m.commands("Install rota with Helm")

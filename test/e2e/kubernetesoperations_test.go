@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var chartOperations = flag.Bool("operations", false, "run TestChartOperations, which takes minutes and needs a machine that is not busy")
@@ -27,7 +28,7 @@ func TestChartOperations(t *testing.T) {
 		pods         int
 	}{{"default", "mode=kubernetes", 3}, {"raft", "mode=raft", 3}, {"hostPort", "dns.hostPort=true", 3}, {"alone", "mode=alone", 1}} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			old := buildReleased(t, released)
 			m := newManual(t, 3)
 			m.images.pushRota("rota:old", old)

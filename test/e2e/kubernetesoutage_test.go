@@ -93,7 +93,7 @@ const outageService = "www.lb.example.org"
 // The API server stops, and then an endpoint dies. Each replica fails over by itself, and says so.
 func TestChartWithoutAPIServer(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	m := newManual(t, 2)
 	o := &apiServerOutage{manual: m, pager: startPager(t, m.client), steady: m.endpoint("steady"), dead: m.endpoint("dead"), drained: m.endpoint("drained")}
 	o.install()

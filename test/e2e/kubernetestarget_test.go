@@ -21,7 +21,7 @@ import (
 // targets, and the status says why the apex cannot.
 func TestIngressTargetThatRotaPublishesLater(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	host := newTestNetwork(t).machine("host") // the lookups of the unknown targets stay in the simulated network
 	k := peers.StartKubernetesAPI(t, host.at())
 	for name, target := range map[string]string{

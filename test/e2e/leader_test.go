@@ -37,7 +37,7 @@ func (c *cluster) watchersOf(with bool, nodes ...*node) []*watcher {
 
 // If the leader dies or is cut off, another node leads, and no name server gives a wrong answer.
 func TestLeaderLost(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true, race: true})
 	e := c.endpoints
 
@@ -85,7 +85,7 @@ func TestLeaderLost(t *testing.T) {
 // No accepted write is lost if a node receives nothing, or if nodes are restarted one after the other.
 func TestWritesGoOn(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	e := c.endpoints
 
@@ -129,7 +129,7 @@ func TestWritesGoOn(t *testing.T) {
 
 // L4: without a majority nothing is committed or written. The last node decides its own answers, and reports the problem.
 func TestMajorityLost(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true})
 	e := c.endpoints
 	last := c.others(c.leader())[0]
@@ -168,7 +168,7 @@ func TestMajorityLost(t *testing.T) {
 // L5: partitions begin and end during writes. All nodes have every accepted write in the same order.
 func TestPartitions(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	w := c.write(c.endpoints[1])
 	for round := range 10 {
@@ -190,7 +190,7 @@ func TestPartitions(t *testing.T) {
 // rrdnsd's second scenario: one node is dead, and the leader cannot reach the DNS. The third node takes over.
 func TestLeaderCannotReachDNS(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	old := c.leader()
 	rest := c.others(old)
@@ -212,7 +212,7 @@ func TestLeaderCannotReachDNS(t *testing.T) {
 // leader continues. The DNS server refuses both.
 func TestStaleWriter(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true, road: true})
 	e := c.endpoints
 	old := c.leader()
@@ -264,7 +264,7 @@ var wan = flag.Duration("wan", 40*time.Second, "how long TestSlowAndLossy goes o
 // L14: the leader stays the same while all connections between nodes are slow and lose packets.
 func TestSlowAndLossy(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const delay = 150 * time.Millisecond
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	for i, a := range c.nodes {

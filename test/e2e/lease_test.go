@@ -174,7 +174,7 @@ func (z *hookZone) addresses(name string) []string {
 // Two replicas without a disk elect a leader by a Lease. Whatever happens to the leader, only one of them writes at any time, and what a person
 // ordered stays in force.
 func TestLease(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	k := peers.StartKubernetesAPI(t, peers.Place{})
 	k.Kubectl("", "apply", "-f", repository+"/deploy/kubernetes/addresses-only.yaml") // for its account: nothing runs its pods here
 	user := k.User("system:serviceaccount:rota:rota")
@@ -329,7 +329,7 @@ services:
 // An ACME client and an operator have one address, and the leader moves.
 func TestStandbyPassesRequestsOn(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	k := peers.StartKubernetesAPI(t, peers.Place{})
 	k.Kubectl("", "apply", "-f", repository+"/deploy/kubernetes/addresses-only.yaml")
 	user, key := k.User("system:serviceaccount:rota:rota"), peers.DefaultKey()

@@ -17,7 +17,7 @@ import (
 // Replicas without a disk begin a rollover, and find the old key beside the configured one.
 func TestKeysUnderLease(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	k := peers.StartKubernetesAPI(t, peers.Place{})
 	k.Kubectl("", "apply", "-f", repository+"/deploy/kubernetes/addresses-only.yaml")
 	user, secret := k.User("system:serviceaccount:rota:rota"), t.TempDir()

@@ -22,7 +22,7 @@ import (
 // node is affected. ROTA_E2E_UNREAD sets how long the log is not read. One line then counts what was dropped.
 func TestUnreadLog(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	unread, _ := time.ParseDuration(os.Getenv("ROTA_E2E_UNREAD"))
 	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true})
 	first, e := c.nodes[0], c.endpoints

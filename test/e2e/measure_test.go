@@ -66,7 +66,7 @@ func BenchmarkFailover(b *testing.B) {
 // Without changes nothing is written to raft's log.
 func TestIdleClusterWritesNothing(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true})
 	time.Sleep(several) // wait for the last events of the start
 	before, err := c.leader().status()

@@ -23,7 +23,7 @@ import (
 // L9: a new node joins a cluster with a long history during writes. It never gives an outdated answer.
 func TestNewcomer(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3})
 	e := c.endpoints
 	if err := c.nodes[1].override(e[2], "drain", "long gone"); err != nil {
@@ -51,7 +51,7 @@ func TestNewcomer(t *testing.T) {
 // A single node becomes the first of a cluster and keeps its zone. Later it may die like any other.
 func TestGrow(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := newCluster(t, clusterOptions{sites: threeSites[:1], endpoints: 3, bind: true})
 	first, e := c.nodes[0], c.endpoints
 	text, err := os.ReadFile(first.config)
@@ -124,7 +124,7 @@ func copyDir(t *testing.T, from, to string) {
 // L10, L11, L13: nodes that are not members are refused, and this disturbs no member.
 func TestUnknownNodesAreRefused(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2})
 	c.hold(c.all...)
 	defer c.hold()
@@ -300,7 +300,7 @@ func (c *cluster) knock(protocol string, to *node) bool {
 // L15: the last remaining node continues alone after `rota cluster recover`, and new nodes join it. The lost ones cannot come back.
 func TestRecover(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3})
 	e := c.endpoints
 	if err := c.nodes[1].override(e[1], "drain", "before the disaster"); err != nil {

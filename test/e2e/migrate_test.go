@@ -16,7 +16,7 @@ import (
 // NectGmbH's three instances on one machine run with their converted flags, and with the same command lines of raftadmin.
 func TestMigratedRecipe(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	dir, host := t.TempDir(), loopback(t)
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)

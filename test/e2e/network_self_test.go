@@ -86,7 +86,7 @@ func ping(t *testing.T, from, to *machine, count int, wait time.Duration) (back 
 // The simulated faults work: a cut in one or both directions, delays and loss for packets and connections; and heal ends all of them.
 func TestNetworkFaults(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	w := newTestNetwork(t)
 	a, b, c := w.machine("a"), w.machine("b"), w.machine("c")
 	heard := map[*machine]*atomic.Int64{}
@@ -166,7 +166,7 @@ func TestNetworkFaults(t *testing.T) {
 // A real BIND and an endpoint run on simulated machines. The watcher sees BIND's answers, and reports when there are none.
 func TestNetworkWithBind(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	w := newTestNetwork(t)
 	e := w.endpoint("e1")
 	at := w.machine("dns1")
@@ -212,7 +212,7 @@ func TestNetworkEndsWithTheTest(t *testing.T) {
 		<-x.done
 		return
 	}
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := exec.Command(os.Args[0], "-test.run=^TestNetworkEndsWithTheTest$")
 	c.Env = append(os.Environ(), networkChild+"=1")
 	out, err := c.StdoutPipe()

@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // host is a machine with a node_exporter, whose metrics the test sets.
@@ -75,7 +76,7 @@ func (h *host) revive() {
 // The behaviour of dynlbd: an overloaded host is removed and returns; a dead exporter changes nothing; if all hosts are overloaded, enough of
 // them stay (V14); a host with only a ping is never asked for metrics.
 func TestNodeExporter(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	const login, mail, lonely = "login.example.org", "mail.example.org", "127.0.0.5"
 	port := peers.FreePort(t, append(three, lonely)...)
 	var hosts []*host

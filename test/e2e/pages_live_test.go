@@ -19,14 +19,14 @@ import (
 // TestPageStaysCurrent checks in Chromium what an update keeps and replaces, a double click, and narrow windows.
 func TestPageStaysCurrent(t *testing.T) {
 	testhelp.Long(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	browseManyServices(t, "live.mjs")
 }
 
 // TestPageSaysWhenOutdated checks in Chromium what open pages say when rota hangs, or their connection is silent or slow.
 func TestPageSaysWhenOutdated(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	browseManyServices(t, "outdated.mjs")
 }
 

@@ -79,7 +79,7 @@ func runBrowser(t testing.TB, on *machine, name string, env []string, answer fun
 // and the leader dies.
 func TestPages(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	needBrowser(t) // watchers that end before their first answer would fail the test
 	const token = "0123456789abcdef0123456789abcdef"
 	file := filepath.Join(t.TempDir(), "token")
@@ -123,7 +123,7 @@ func TestPages(t *testing.T) {
 
 // TestPageGuide follows the example of the manual in Chromium: the shares, a failover by hand and its end. Then the main site fails, and gets a failback.
 func TestPageGuide(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	needBrowser(t)
 	host := newTestNetwork(t).machine("host")
 	var mainFails atomic.Bool

@@ -68,7 +68,7 @@ func (c *cluster) applied() uint64 {
 // P2: an endpoint whose host does not answer at all is removed after its timeouts, without an effect on others, and returns.
 func TestDark(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 3, bind: true}))
 	e := c.endpoints[1]
 	for range 2 {
@@ -87,7 +87,7 @@ func TestDark(t *testing.T) {
 // fails now and then is never removed, and the log says that its failures were damped.
 func TestFlapping(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const hold = 10 * time.Second
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 3, bind: true, hold: hold.String()}))
 	n, flaps, ails := c.nodes[0], c.endpoints[0], c.endpoints[1]
@@ -134,7 +134,7 @@ func TestFlapping(t *testing.T) {
 // down, which is shown, but no verdict changes. Its own answers may change only while it decides alone: at this loss TCP can stall for many seconds.
 func TestLoss(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 4, pace: "interval: 500ms, timeout: 500ms, fast_interval: 250ms, fall: 2, rise: 2, ok: 2"})
 	noisy := c.others(c.leader())[0]
 	before := c.applied()
@@ -181,7 +181,7 @@ func TestLoss(t *testing.T) {
 // thresholds.
 func TestLossIsSeen(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 3, check: "icmp://{}", pace: "interval: 500ms, timeout: 400ms, fast_interval: 250ms"}))
 	e := c.endpoints[2]
 	c.set(func(f fault) fault { f.loss = 30; return f }, way{c.nodes[0].machine, e.machine})
@@ -193,7 +193,7 @@ func TestLossIsSeen(t *testing.T) {
 // P7: an answer before the timeout is a success, a later one a failure. If the latency alternates, the DNS does not.
 func TestLatency(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const hold, short = 15 * time.Second, 10 * time.Second
 	c := startCluster(t, singleNode(clusterOptions{
 		endpoints: 3, check: "icmp://{}", hold: hold.String(), pace: "interval: 3s, timeout: 3s, fast_interval: 1s, fall: 2, rise: 2, ok: 2",
@@ -230,7 +230,7 @@ func TestLatency(t *testing.T) {
 // they are back.
 func TestAllDarkAtOnce(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const services, each = 1250, 4
 	w := newTestNetwork(t)
 	farm := w.machine("farm")
@@ -308,7 +308,7 @@ func up(n *node, service string) int {
 // again.
 func TestNoDescriptors(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 4}))
 	n := c.nodes[0]
 	before := c.applied()
@@ -337,7 +337,7 @@ func TestNoDescriptors(t *testing.T) {
 // Nothing changes when the process continues.
 func TestPaused(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 3, bind: true, pace: "interval: 4s, timeout: 4s, fast_interval: 2s, fall: 1, rise: 1, ok: 1"}))
 	n := c.nodes[0]
 	var ways []way

@@ -209,7 +209,7 @@ func (v *visitor) use(base string) {
 
 // TestPagesBehindProxies puts the real proxies before a node with the default address and rights.
 func TestPagesBehindProxies(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	network := newTestNetwork(t)
 	host, ca := network.machine("host"), newAuthority(t, "proxies")
 	one, two := network.endpoint("one"), network.endpoint("two")

@@ -87,7 +87,7 @@ func startTwoSites(t *testing.T, more string) (n *node, servers []*peers.Nginx, 
 // A site fails, and with it half of the records. That is one cause, so by default all of them are removed, and no person is needed.
 func TestSiteDies(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	n, servers, both := startTwoSites(t, "")
 	servers[0].Kill()
 	for _, s := range both {
@@ -106,7 +106,7 @@ func TestSiteDies(t *testing.T) {
 // are held, shown with the reason, and removed after a person releases them.
 func TestSiteDiesWithinTheBudget(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	n, servers, both := startTwoSites(t, "safety: {max_change: {records: 30%}}\n")
 	w := watch(t, both[0].Addr(), "s00.example.org", three[:2]...)
 
@@ -156,7 +156,7 @@ func TestSiteDiesWithinTheBudget(t *testing.T) {
 
 // One of two DNS servers is dead. The other one gets all changes, the difference is reported, and the first one gets them when it is back.
 func TestOneOfTwoIsDead(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	bind := startBind(t, "")
@@ -187,7 +187,7 @@ func TestOneOfTwoIsDead(t *testing.T) {
 // During a freeze there are no automatic changes, also after restarts. If no rota runs, a file is enough.
 func TestFreezeByHand(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	b := startBind(t, "")
@@ -258,7 +258,7 @@ func launchCommand(t *testing.T, n *node, args ...string) string {
 
 // In a dry run rota reads and shows what it would write. It sends no update, neither by itself nor by any command.
 func TestDryRun(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	startThree(t, port)
 	b := startBind(t, "")
@@ -308,7 +308,7 @@ func TestDryRun(t *testing.T) {
 // change, and the two never write at the same time.
 func TestZoneChangesHands(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	b := startBind(t, "")
@@ -353,7 +353,7 @@ func TestZoneChangesHands(t *testing.T) {
 // import.
 func TestRegistry(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	b := startBind(t, "www 5 IN A 127.0.0.9\ntheirs 5 IN A 127.0.0.9\n"+
@@ -383,7 +383,7 @@ func TestRegistry(t *testing.T) {
 
 // rota updates its records in a zone file, keeps all others, and runs the reload command.
 func TestZoneFile(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	dir := t.TempDir()

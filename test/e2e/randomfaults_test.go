@@ -142,7 +142,7 @@ func (n *node) edit(from, to string) {
 // address; the affected one does too, or reports that it is outdated. After the repair everything must be right.
 func TestRandomFaults(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 3, race: true})
 	for _, n := range c.nodes {
 		if err := os.Mkdir(n.data, 0o700); err != nil {

@@ -16,11 +16,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // TestReplace: `rota run --replace` loses no query, puts an edit into force, and leaves the old process running if the new one could not start.
 func TestReplace(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	config := func(listen, endpoint string) string {
 		return fmt.Sprintf(`
 node: {data_dir: DATA}

@@ -18,7 +18,7 @@ import (
 // curl creates a service, changes its endpoints while the leader is killed, and deletes it. BIND has each step, and nothing else changes.
 func TestServiceByCurl(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const token = "deploy-0123456789abcdef"
 	port, k := peers.FreePort(t, three...), peers.DefaultKey()
 	startThree(t, port)

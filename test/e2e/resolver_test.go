@@ -10,11 +10,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // TestResolversFollow: clients of common resolvers lose a dead endpoint and get it again. No resolver keeps an answer for longer than its TTL.
 func TestResolversFollow(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
 	n := newNode(t, embedded(port, ""))

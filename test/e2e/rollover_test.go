@@ -24,7 +24,7 @@ const signedParent, signedChild = "example.test.", "lb.example.test."
 // every answer secure.
 func TestRolloverStaysSecure(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	above := peers.Config{Zones: []peers.Zone{{Name: signedParent, Signed: true, Text: "lb NS ns1"}}}
 	parent, slowParent := peers.Start(t, peers.Knot, above), peers.Start(t, peers.Knot, above)
 	all := startSigners(t, parent.Addr(), slowParent.Addr())

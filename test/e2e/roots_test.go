@@ -12,12 +12,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // At a reload, a node in its sandbox reads the system's roots again, although a rename has replaced their file. No
 // certificate is refused here, so only the reload can cause the reading.
 func TestReloadAddsTrustedRoots(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	first, second := newAuthority(t, "first"), newAuthority(t, "second")
 	pair, err := tls.LoadX509KeyPair(first.issue(t, "www", "127.0.0.1"))
 	if err != nil {

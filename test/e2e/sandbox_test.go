@@ -9,12 +9,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A node can write the files of the configuration that it started with, also after their directory was replaced. If a reload adds one in another
 // part of the system, the node asks for a restart.
 func TestSandbox(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	cache, err := os.UserCacheDir() // every process may write in the directories for temporary files
 	if err == nil {
 		err = os.MkdirAll(cache, 0o700)
@@ -94,7 +96,7 @@ services: {www.example.org: {endpoints: [192.0.2.1], publish: first}%s}
 
 // Without the sandbox a reload may add any file.
 func TestSandboxOff(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	n := newNode(t, "node: {name: e2e, data_dir: DATA, sandbox: off}\nlog: {level: debug}\napi: {listen: \"\"}\n")
 	n.start()
 	if text := n.log.String(); strings.Contains(text, "node.sandbox") {

@@ -21,7 +21,7 @@ import (
 // order the same verdicts, and give the same answers, as the model.
 func TestScenarioAgreesWithNodes(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := newCluster(t, clusterOptions{
 		sites: threeSites, endpoints: 6,
 		keys: []string{"site: ams", "site: ams", "site: ams", "site: fra", "site: fra", "site: nyc, priority: 2"},

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // everySecret has the word HUSH in the keys that can hold a secret. REFUSER is a web server that refuses everything, and
@@ -96,7 +97,7 @@ func plantSecrets(config string) string {
 
 // No output has a secret that is written in the configuration. Two checks that then look the same keep their own votes.
 func TestNoKeyShowsItsSecret(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	dir, api := t.TempDir(), peers.FreePort(t)
 	web, _ := echoHTTP(t)
 	line, _ := echoTCP(t)

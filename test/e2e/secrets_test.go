@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Secrets of the configuration below: one that only its place or a name gives away, one that looks like a token, and one that stands in files.
@@ -95,7 +96,7 @@ func echoTCP(t *testing.T) (port int, heard func() string) {
 // A secret in a check is sent to the endpoint but never shown: not by the API with or without a token, nor in events, metrics, the log and the
 // output of commands. A secret from a file is not even in the data directory or a backup.
 func TestSecretsOfChecksAreNotShown(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	web, asked := echoHTTP(t)
 	line, said := echoTCP(t)
 	api := peers.FreePort(t)

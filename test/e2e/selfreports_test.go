@@ -30,7 +30,7 @@ func (n *node) as(t *testing.T, port int, token string, args ...string) (string,
 // P15, P16: hosts report their own status, each with its own token. With manual failback, silence changes nothing. No host can report for another.
 func TestSelfReports(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const web1, web2 = "web1-0123456789abcdef", "web2-0123456789abcdef"
 	port := peers.FreePort(t)
 	dir := t.TempDir()

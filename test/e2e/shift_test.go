@@ -73,7 +73,7 @@ func shiftedClients(t *testing.T, server, name string, secure bool, count int, n
 
 func TestShiftBehindUnbound(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const near, sticky, signed = "near.lb.test", "sticky.lb.test", "www.signed.test"
 	n := newNode(t, shiftedNames)
 	n.start()
@@ -117,7 +117,7 @@ func TestShiftBehindUnbound(t *testing.T) {
 }
 
 func TestShiftEndsWhenTargetFails(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	servers, _ := startHealthEndpoints(t, 2)
 	usual, canary, messages := servers[0], servers[1], filepath.Join(t.TempDir(), "messages")
 	n := newNode(t, fmt.Sprintf(`
@@ -163,7 +163,7 @@ services:
 
 func TestGradualShiftSurvivesLeader(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2})
 	target, old := c.endpoints[1].addr, c.leader()
 	rest := c.others(old)

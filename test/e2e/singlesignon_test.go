@@ -106,7 +106,7 @@ func (l *signOnLab) startCaddy() (origin string) {
 // TestSingleSignOn signs people in with Chromium, through the real proxies of the manual.
 func TestSingleSignOn(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	needBrowser(t)
 	t.Run("oauth2-proxy", func(t *testing.T) { signOnThrough(t, (*signOnLab).startNginx) })
 	t.Run("Caddy", func(t *testing.T) { signOnThrough(t, (*signOnLab).startCaddy) })

@@ -9,11 +9,12 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // TestSite builds the manual's site, which fails at a broken link, and uses its search and its menu in Chromium.
 func TestSite(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	peers.Program(t, "mkdocs", "mkdocs-material")
 	folder := t.TempDir()
 	if out, err := exec.Command(repository+"/scripts/site", folder).CombinedOutput(); err != nil {

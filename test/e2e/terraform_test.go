@@ -16,7 +16,7 @@ const tofuShop = "shop.lb.example.org"
 
 // The example of the guide is created, changed, repaired, imported, moved to the file and back, and destroyed.
 func TestTerraform(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	l, port := newTofuLab(t), peers.FreePort(t, three...)
 	startThree(t, port)
 	l.initialize()
@@ -57,7 +57,7 @@ func TestTerraform(t *testing.T) {
 // Modules have typed variables, nulls, secrets, and values that only the apply knows.
 func TestTerraformValues(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	l, port := newTofuLab(t), peers.FreePort(t, three...)
 	startThree(t, port)
 	l.initialize()
@@ -109,7 +109,7 @@ resource "rota_service" "late" {
 // After an import, a resource has the form of its configuration, although rota stores equal values in another form.
 func TestTerraformFormAfterImport(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	l := newTofuLab(t)
 	l.initialize()
 	const text = `
@@ -138,7 +138,7 @@ resource "rota_service" "shop" {
 // While 200 services are created, changed and destroyed, the leader dies each time, and every 20th reply is lost.
 func TestTerraformLosesTheLeader(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const count = 200
 	l := newTofuLab(t)
 	l.initialize()

@@ -22,7 +22,7 @@ import (
 // OpenTofu installs the files of scripts/registry from a registry, and verifies their checksums and their signature.
 func TestTerraformRegistry(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	peers.Program(t, "zip", "zip")
 	peers.Program(t, "gpg", "gnupg")
 	l := newTofuDirectory(t, &cluster{testNetwork: &testNetwork{t: t}})

@@ -21,7 +21,7 @@ import (
 // one after the other. Clients behind a resolver lose no request.
 func TestTerraformReplacesAllMachines(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const count = 10
 	l := newDeployLab(t, "")
 	resolver := l.machine("resolver")
@@ -113,7 +113,7 @@ func (l *tofuLab) bindSerial() uint32 {
 // Terraform replaces a resource whose creation has failed. Only a destroy or a new name may remove its records.
 func TestTerraformReplacesInPlace(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	l := newDeployLab(t, "")
 	const name, rightPort, wrongPort = "shop." + zoneName, 80, 81
 	first, second := l.endpoints[0].addr, l.endpoints[1].addr

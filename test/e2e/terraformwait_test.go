@@ -125,7 +125,7 @@ func (l *tofuLab) requestsDuring(resolver *machine, last *endpoint, deploy func(
 // A machine that boots for 10 seconds replaces another one. Clients behind a resolver lose requests only without wait.
 func TestTerraformReplacesAMachine(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	l := newDeployLab(t, "")
 	resolver := l.machine("resolver")
 	var servers []string
@@ -190,7 +190,7 @@ func (l *tofuLab) bindHas(name string, want ...string) {
 // A module adds its machine to a service of the file, replaces the machine, and removes it.
 func TestTerraformEndpoint(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	l := newDeployLab(t, `services: {`+service+`: {endpoints: [WEB1], check: "http://{}/", ttl: 1, interval: 2s, publish: bind}}`)
 	first, second, third := l.endpoints[0], l.endpoints[1], l.endpoints[2]
 	module := func(address, more string) string {
@@ -239,7 +239,7 @@ output "answer" { value = "${data.rota_service.www.status} ${length(data.rota_se
 // An apply fails with rota's reason if the DNS does not get the change.
 func TestTerraformWaitsForThePublisher(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	l := newDeployLab(t, "")
 	names := func(count int, zone string) string {
 		return fmt.Sprintf(`resource "rota_service" "many" {

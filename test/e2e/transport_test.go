@@ -87,7 +87,7 @@ func truncatedAnswers(t *testing.T, from *machine, server string, queries int) (
 // every link.
 func TestAnswersOverNarrowPath(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	w := newTestNetwork(t)
 	p := w.machine("n1")
 	nameServerOn(t, p, "")
@@ -119,7 +119,7 @@ func TestAnswersOverNarrowPath(t *testing.T) {
 // Clients on rota's machine have no rate limit, whichever of its addresses they ask. Others have none after a reload has made them exempt.
 func TestClientsWithoutRateLimit(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	const limit, queries = "rrl: {responses_per_second: 1, slip: 1}", 30
 	w := newTestNetwork(t)
 	p := w.machine("n1")
@@ -165,7 +165,7 @@ func metricsOf(n *node) string {
 // Each answer that the kernel does not take is counted with its reason, and the log has one line for all of them.
 func TestUnsentAnswers(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	w := newTestNetwork(t)
 	p := w.machine("n1")
 	p.run(t, "0", "tee", "/proc/sys/net/ipv4/conf/all/rp_filter", "/proc/sys/net/ipv4/conf/road/rp_filter") // queries arrive without a route back

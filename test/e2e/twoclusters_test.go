@@ -39,7 +39,7 @@ const shopName = "shop.example.org"
 // TestTwoClusters runs the commands of docs/guides/two-clusters.md.
 func TestTwoClusters(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startTwoClusters(t)
 	for _, command := range c.commands("Set up both clusters") {
 		c.run(command)

@@ -25,7 +25,7 @@ const (
 // A cluster of the last release is upgraded node by node, while endpoints die, return and are drained. No answer is
 // wrong, and all nodes have the same state afterwards.
 func TestUpgrade(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	old := buildReleased(t, lastRelease)
 	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 4, bind: true})
 	for _, n := range c.nodes {
@@ -88,7 +88,7 @@ func (n *node) awaitTrouble(text string) {
 // refused, and agree with the others after their upgrade, although the log has events of other rules.
 func TestUpgradeOfAnEarlyRelease(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	old := buildReleased(t, earlyRelease)
 	c := newCluster(t, clusterOptions{sites: []string{"a", "a", "a", "a"}, endpoints: 3})
 	for _, n := range c.nodes {
@@ -149,7 +149,7 @@ func TestUpgradeOfAnEarlyRelease(t *testing.T) {
 // The last release refuses the upgraded data directory. The way back is a backup from before the upgrade.
 func TestGoingBackWithABackup(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	old := buildReleased(t, lastRelease)
 	n := newNode(t, `
 node: {data_dir: "DATA"}

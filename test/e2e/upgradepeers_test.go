@@ -21,7 +21,7 @@ import (
 // queries as soon as it is ready. No query is lost, no drain is forgotten, and replicas of both releases take orders.
 func TestUpgradeUnderALease(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	old := buildReleased(t, lastRelease)
 	k := peers.StartKubernetesAPI(t, peers.Place{})
 	k.Kubectl("", "apply", "-f", repository+"/deploy/kubernetes/addresses-only.yaml") // for its account
@@ -129,7 +129,7 @@ func (s *replicaService) remove(i *instance) {
 // An agent of the last release keeps voting while its nodes are upgraded one by one.
 func TestUpgradeBesideAnAgent(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	old := buildReleased(t, lastRelease)
 	duties, e := startHealthEndpoints(t, 3)
 	all := instances(t, agentsConfig(45*time.Second, "gru", e), "n1", "n2", "n3")

@@ -57,7 +57,7 @@ func (c *cluster) seenDown(e *endpoint, by ...string) {
 // two of three nodes, the other one by one.
 func TestVantages(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: []string{"ams", "fra", "nyc"}, endpoints: 3, bind: true})
 	n, e := c.nodes, c.endpoints
 	left, right := e[0], e[1]
@@ -130,10 +130,10 @@ func TestVantages(t *testing.T) {
 // nothing. In both cases clients get all endpoints.
 func TestNetworkLost(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	for name, uplink := range map[string]bool{"with-uplink-checks": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true, uplink: uplink})
 			var ways []way
 			for _, n := range c.nodes {
@@ -203,7 +203,7 @@ func (c *cluster) verdict(e *endpoint) string {
 // disputed, so clients get the other endpoint.
 func TestVotesNeeded(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	for _, x := range []struct {
 		name  string
 		of    string
@@ -216,7 +216,7 @@ func TestVotesNeeded(t *testing.T) {
 		{"three-nodes-of-one-site", "sites", []string{"a", "a", "a", "b", "c"}, []int{0, 1, 2}, 3, false},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			t.Parallel()
+			testhelp.Parallel(t)
 			c := startCluster(t, clusterOptions{sites: x.sites, of: x.of, endpoints: 2})
 			e := c.endpoints[0]
 			var names []string
@@ -244,7 +244,7 @@ func TestVotesNeeded(t *testing.T) {
 // An override can be set on any node, counts on all, and survives the loss of the leader.
 func TestOverrideEverywhere(t *testing.T) {
 	testhelp.Full(t)
-	t.Parallel()
+	testhelp.Parallel(t)
 	c := startCluster(t, clusterOptions{sites: []string{"ams", "fra", "nyc"}, endpoints: 2})
 	e := c.endpoints[1]
 	follower := c.others(c.leader())[0]

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // longSilence is how long a running server may give no answer. It is long because the machine may be busy. It detects servers that wait for
@@ -310,7 +312,7 @@ func (w *watcher) history() string {
 
 // An answer that is on its way while the test changes what it expects was right when the server sent it. The next one must be as expected.
 func TestWatcherIgnoresAnswerOnItsWay(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	for name, expect := range map[string]func(*watcher){
 		"ban":  func(w *watcher) { w.ban(three[0]) },
 		"hold": func(w *watcher) { w.hold(three[1]) },
@@ -329,7 +331,7 @@ func TestWatcherIgnoresAnswerOnItsWay(t *testing.T) {
 }
 
 func TestWatcherRepeatsLostQuery(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	var queries atomic.Int32
 	w := &watcher{name: www, allowed: three, timeout: patience}
 	if !w.checkAddresses(dialTestServer(t, three[0], func() bool { return queries.Add(1) > 1 })) {
@@ -338,7 +340,7 @@ func TestWatcherRepeatsLostQuery(t *testing.T) {
 }
 
 func TestWatcherAcceptsTruncationOnlyAfterManyRepeats(t *testing.T) {
-	t.Parallel()
+	testhelp.Parallel(t)
 	for repeats, wantWrong := range map[int]int{0: 1, manyRepeats: 0} {
 		w := &watcher{name: www, allowed: three, timeout: patience, repeats: repeats}
 		if w.checkAddresses(dialTestServer(t, "", func() bool { return true })); len(w.wrong) != wantWrong {

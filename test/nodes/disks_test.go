@@ -31,7 +31,6 @@ type diskCase struct {
 }
 
 func forDiskCases(t *testing.T, cases []diskCase, test func(c *nodetest.Cluster, room int64)) {
-	testhelp.NoRace(t)
 	testhelp.Long(t)
 	t.Parallel()
 	for _, x := range cases {
@@ -69,6 +68,7 @@ func unresolved(c *nodetest.Cluster) string {
 
 // The leader has further events on their way when the follower refuses one.
 func TestDistantFollowerGetsEventsAfterFullDisk(t *testing.T) {
+	testhelp.NoRace(t)
 	forDiskCases(t, []diskCase{{nodetest.Raft, 3, 1}}, func(c *nodetest.Cluster, room int64) {
 		leader := c.Leader()
 		m := leader.Others()[0]
@@ -92,6 +92,7 @@ func TestDistantFollowerGetsEventsAfterFullDisk(t *testing.T) {
 }
 
 func TestStopAfterBlockedReload(t *testing.T) {
+	testhelp.NoRace(t)
 	cases := []diskCase{{nodetest.Alone, 1, nodetest.DiskFull}, {nodetest.Alone, 1, nodetest.DiskHangs}, {nodetest.Raft, 3, nodetest.DiskFull}, {nodetest.Lease, 1, nodetest.DiskHangs}}
 	forDiskCases(t, cases, func(c *nodetest.Cluster, room int64) {
 		m := c.Leader()
@@ -110,6 +111,7 @@ func TestStopAfterBlockedReload(t *testing.T) {
 }
 
 func TestFullDisksAreToldAndResolved(t *testing.T) {
+	testhelp.NoRace(t)
 	cases := []diskCase{
 		{nodetest.Alone, 1, nodetest.DiskFull},
 		{nodetest.Alone, 1, nodetest.DiskHangs},
@@ -137,6 +139,7 @@ func TestFullDisksAreToldAndResolved(t *testing.T) {
 
 // The leader cannot store an alert. Another node leads when it returns.
 func TestAnotherLeaderResolvesUnstoredAlert(t *testing.T) {
+	testhelp.NoRace(t)
 	forDiskCases(t, []diskCase{{nodetest.Raft, 3, nodetest.DiskHangs}, {nodetest.Lease, 2, nodetest.DiskHangs}}, func(c *nodetest.Cluster, room int64) {
 		m, full := c.Leader(), c.Leader().Others()
 		if c.Mode == nodetest.Lease {

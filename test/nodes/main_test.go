@@ -7,8 +7,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
-//rota:split these tests take longest, and most of them run in virtual time
-
 func TestMain(m *testing.M) { nodetest.Main(m, open) }
 
 func open(s nodetest.Setup) (nodetest.Program, error) {

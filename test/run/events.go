@@ -2,8 +2,9 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
+	"os/exec"
 	"regexp"
 	"strings"
 
@@ -12,24 +13,24 @@ import (
 
 // event is a line of `go test -json`; see `go doc test2json`.
 type event struct {
-	Action, Package, Test string
-	Output                string
-	Key, Value            string
-	Elapsed               float64
+	Action, Test string
+	Output       string
+	Key          string
+	Elapsed      float64
 }
 
 // result is what became of a test or subtest.
 type result struct {
 	action   string // pass, fail or skip; empty if it did not end
 	seconds  float64
-	lastLog  string        // of a skipped test, the reason
-	needs    testhelp.Pass // if it was skipped for another pass
-	onlyFull bool          // it was skipped for the full run
-	printed  bool          // it has output that is not its log
+	lastLog  string // of a skipped test, the reason
+	onlyFull bool   // it was skipped for the full run
+	printed  bool   // it has output that is not its log
 }
 
 // binaryRun collects the events of one test binary.
 type binaryRun struct {
+	folder  string
 	results map[string]result
 	output  []event
 }
@@ -39,35 +40,25 @@ var (
 	logPrefix    = regexp.MustCompile(`^ +\S+\.go:\d+: `)
 )
 
-// readEvents prints what `go test` prints without -json, and calls ended with the results of each package.
-func readEvents(from io.Reader, ended func(pkg string, results map[string]result)) error {
-	running := map[string]*binaryRun{}
-	for decoder := json.NewDecoder(from); ; {
+// follow runs a command that prints events, and prints each failed test at once.
+func (b *binaryRun) follow(cmd *exec.Cmd) error {
+	events, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	for decoder := json.NewDecoder(events); err == nil && decoder.More(); {
 		var e event
-		if err := decoder.Decode(&e); err == io.EOF {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		if e.Package == "" { // from the compiler
-			fmt.Print(e.Output)
-			continue
-		}
-		b := running[e.Package]
-		if b == nil {
-			b = &binaryRun{results: map[string]result{}}
-			running[e.Package] = b
-		}
+		err = decoder.Decode(&e)
 		b.add(e)
 		if e.Action == "fail" && e.Test != "" && !strings.Contains(e.Test, "/") {
-			fmt.Print(b.takeFailure(e.Package, e.Test))
-		}
-		if e.Test == "" && e.isEnd() {
-			fmt.Print(b.text(e.Action == "fail"))
-			ended(e.Package, b.results)
-			delete(running, e.Package)
+			fmt.Print(b.takeFailure(e.Test))
 		}
 	}
+	events.Close() // after an error, the command must not wait for a reader
+	return errors.Join(err, cmd.Wait())
 }
 
 func (e event) isEnd() bool { return e.Action == "pass" || e.Action == "fail" || e.Action == "skip" }
@@ -77,8 +68,6 @@ func (b *binaryRun) add(e event) {
 	switch {
 	case e.isEnd():
 		r.action, r.seconds = e.Action, e.Elapsed
-	case e.Key == testhelp.AttrPass:
-		r.needs = testhelp.Pass(e.Value)
 	case e.Key == testhelp.AttrFull:
 		r.onlyFull = true
 	case e.Action == "output" && !progressLine.MatchString(e.Output):
@@ -99,7 +88,7 @@ func (b *binaryRun) add(e event) {
 
 // takeFailure returns the output of a failed test and its subtests, and leaves it out of later texts. Some packages run
 // for an hour, and nobody should wait so long to learn of a failure.
-func (b *binaryRun) takeFailure(pkg, test string) string {
+func (b *binaryRun) takeFailure(test string) string {
 	failure := binaryRun{results: b.results}
 	var others []event
 	for _, e := range b.output {
@@ -110,15 +99,12 @@ func (b *binaryRun) takeFailure(pkg, test string) string {
 		}
 	}
 	b.output = others
-	return "in " + pkg + ":\n" + failure.text(true)
+	return "in " + b.folder + ":\n" + failure.text()
 }
 
-// text returns the last line of a package that passed, and all but the logs of good tests if it failed. Go may attribute a panic or a data race
-// to a test that passed, so a test with other output than its log is shown, too.
-func (b *binaryRun) text(failed bool) string {
-	if !failed {
-		return b.output[len(b.output)-1].Output
-	}
+// text returns all output but the logs of good tests. Go may attribute a panic or a data race to a test that passed, so
+// a test with other output than its log is shown, too.
+func (b *binaryRun) text() string {
 	var text strings.Builder
 	previous := ""
 	for _, e := range b.output {

@@ -1,9 +1,15 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -11,46 +17,38 @@ import (
 
 // testPackage is what the test files of a package declare.
 type testPackage struct {
-	path   string // import path
-	folder string // relative to the module
-	dir    string // absolute
-	tests  []string
-	noRace bool
-	split  bool // its tests are divided between processes
+	ImportPath, Dir string
+	Module          struct{ Path, Dir string }
+
+	tests      []string            // as "package.TestName"
+	directives map[string]bool     // such as "//rota:norace"
+	calls      map[string][]string // what each function of the tests and of their helpers calls
 }
 
-var (
-	testFunction    = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w*)\((?:\w+ )?\*testing\.[TF]\)`)
-	noRaceDirective = regexp.MustCompile(`(?m)^//rota:norace\b`)
-	splitDirective  = regexp.MustCompile(`(?m)^//rota:split\b`)
-)
+var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
 
-// listPackages returns the packages that have test files, in the order of the patterns. It ignores the build constraints of files, so that the report can name
-// the tests that they exclude.
-func listPackages(patterns []string) ([]testPackage, error) {
-	list := exec.Command("go", append([]string{"list", "-find", "-f", "{{.Module.Path}} {{.ImportPath}} {{.Dir}}"}, patterns...)...)
+func (p *testPackage) folder() string { return strings.TrimPrefix(p.ImportPath, p.Module.Path+"/") }
+
+// listPackages returns the packages that have tests, in the order of the patterns. It ignores the build constraints of
+// files, so that the report can name the tests that they exclude.
+func listPackages(patterns []string) (packages []*testPackage, err error) {
+	list := exec.Command("go", append([]string{"list", "-find", "-json=ImportPath,Dir,Module"}, patterns...)...)
 	list.Stderr = os.Stderr
 	out, err := list.Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
-	var packages []testPackage
-	for line := range strings.Lines(string(out)) {
-		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", 3)
-		p := testPackage{path: fields[1], folder: strings.TrimPrefix(fields[1], fields[0]+"/"), dir: fields[2]}
-		source, err := testSource(p.dir)
-		if err != nil {
+	for decoder := json.NewDecoder(strings.NewReader(string(out))); decoder.More(); {
+		p := &testPackage{directives: map[string]bool{}, calls: map[string][]string{}}
+		if err := decoder.Decode(p); err != nil {
 			return nil, err
 		}
-		if source == "" {
-			continue
+		if err := p.read(filepath.Join(p.Dir, "*_test.go"), map[string]bool{}); err != nil {
+			return nil, err
 		}
-		p.noRace = noRaceDirective.MatchString(source)
-		p.split = splitDirective.MatchString(source)
-		for _, match := range testFunction.FindAllStringSubmatch(source, -1) {
-			p.tests = append(p.tests, match[1])
+		if len(p.tests) > 0 {
+			packages = append(packages, p)
 		}
-		packages = append(packages, p)
 	}
 	if len(packages) == 0 {
 		return nil, fmt.Errorf("there are no tests in %s", strings.Join(patterns, " "))
@@ -58,22 +56,67 @@ func listPackages(patterns []string) ([]testPackage, error) {
 	return packages, nil
 }
 
-// testSource returns the text of all test files in a directory.
-func testSource(dir string) (string, error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return "", err
+// read reads the files that match a pattern, and the packages of test helpers that they import.
+func (p *testPackage) read(pattern string, isRead map[string]bool) error {
+	names, err := filepath.Glob(pattern)
+	if err != nil || isRead[pattern] {
+		return err
 	}
-	var source strings.Builder
-	for _, entry := range entries {
-		if !strings.HasSuffix(entry.Name(), "_test.go") {
+	isRead[pattern] = true
+	for _, name := range names {
+		isTestFile := strings.HasSuffix(name, "_test.go")
+		if isTestFile && filepath.Dir(name) != p.Dir {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(dir, entry.Name()))
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
-			return "", err
+			return err
 		}
-		source.Write(text)
+		p.add(file, isTestFile)
+		for _, imported := range file.Imports {
+			folder, isOurs := strings.CutPrefix(strings.Trim(imported.Path.Value, `"`), p.Module.Path)
+			isHelper := strings.HasSuffix(folder, "test") || path.Dir(folder) == "/internal/testutil"
+			if isOurs && isHelper {
+				if err := p.read(filepath.Join(p.Module.Dir, folder, "*.go"), isRead); err != nil {
+					return err
+				}
+			}
+		}
 	}
-	return source.String(), nil
+	return nil
+}
+
+func (p *testPackage) add(file *ast.File, isTestFile bool) {
+	for _, group := range file.Comments {
+		word, _, _ := strings.Cut(group.List[0].Text, " ")
+		p.directives[word] = true
+	}
+	own := file.Name.Name + "."
+	for _, declaration := range file.Decls {
+		f, isFunction := declaration.(*ast.FuncDecl)
+		if !isFunction {
+			continue
+		}
+		name := own + f.Name.Name
+		if f.Recv != nil {
+			name = own + "." + f.Name.Name // the methods of all types that have this name
+		} else if isTestFile && testName.MatchString(f.Name.Name) && f.Name.Name != "TestMain" {
+			p.tests = append(p.tests, name)
+		}
+		for node := range ast.Preorder(f) {
+			call, isCall := node.(*ast.CallExpr)
+			if !isCall {
+				continue
+			}
+			// An argument may be a function, as in synctest.Test(t, test).
+			for _, function := range append(call.Args, call.Fun) {
+				switch function := function.(type) {
+				case *ast.Ident:
+					p.calls[name] = append(p.calls[name], own+function.Name)
+				case *ast.SelectorExpr:
+					p.calls[name] = append(p.calls[name], types.ExprString(function), own+"."+function.Sel.Name)
+				}
+			}
+		}
+	}
 }

@@ -6,18 +6,17 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 )
 
 const slowestShown = 30
 
-func printSlowest(packages []testPackage, results map[string]map[string]result) {
+func printSlowest(outcomes map[*testPackage]*outcome) {
 	seconds := map[string]float64{}
-	for _, p := range packages {
-		for name, r := range results[p.path] {
+	for p, o := range outcomes {
+		for name, r := range o.results {
 			// Go's time for a test lacks its parallel subtests, so the slowest of them counts if it took longer.
 			test, _, _ := strings.Cut(name, "/")
-			if test = p.folder + " " + test; r.action != "skip" {
+			if test = p.folder() + " " + test; r.action != "skip" {
 				seconds[test] = max(seconds[test], r.seconds)
 			}
 		}
@@ -29,27 +28,21 @@ func printSlowest(packages []testPackage, results map[string]map[string]result) 
 	}
 }
 
-// printUsage takes what the test binaries have not used of the total processor time for that of the compiler and the linker.
-func printUsage(packages []testPackage, used map[string]usage, total time.Duration) {
+func printUsage(outcomes map[*testPackage]*outcome) {
 	fmt.Printf("\n== time of each package\n%7s %10s\n", "wall", "processor")
-	costlier := func(a, b testPackage) int { return cmp.Compare(used[b.dir].Processor, used[a.dir].Processor) }
-	var tests time.Duration
-	for _, p := range slices.SortedFunc(slices.Values(packages), costlier) {
-		if u, ran := used[p.dir]; ran {
-			tests += u.Processor
-			fmt.Printf("%6.0fs %9.1fs  %s\n", u.Wall.Seconds(), u.Processor.Seconds(), p.folder)
-		}
+	costlier := func(a, b *testPackage) int { return cmp.Compare(outcomes[b].processor, outcomes[a].processor) }
+	for _, p := range slices.SortedFunc(maps.Keys(outcomes), costlier) {
+		fmt.Printf("%6.0fs %9.1fs  %s\n", outcomes[p].wall.Seconds(), outcomes[p].processor.Seconds(), p.folder())
 	}
-	fmt.Printf("%17.1fs  all tests\n%17.1fs  compiling and linking\n", tests.Seconds(), (total - tests).Seconds())
 }
 
 // printLeftOut names each test that neither passed nor failed, by reason and package.
-func printLeftOut(packages []testPackage, results map[string]map[string]result) {
+func printLeftOut(packages []*testPackage, outcomes map[*testPackage]*outcome) {
 	lines := map[string]string{}
 	for _, p := range packages {
-		for reason, tests := range leftOut(p, results[p.path]) {
+		for reason, tests := range leftOut(outcomes[p].results) {
 			slices.Sort(tests)
-			lines[reason] += fmt.Sprintf("\t%s: %s\n", p.folder, strings.Join(tests, " "))
+			lines[reason] += fmt.Sprintf("\t%s: %s\n", p.folder(), strings.Join(tests, " "))
 		}
 	}
 	fmt.Print("\n== left out\n")
@@ -58,18 +51,16 @@ func printLeftOut(packages []testPackage, results map[string]map[string]result) 
 	}
 }
 
-func leftOut(p testPackage, results map[string]result) map[string][]string {
+func leftOut(results map[string]result) map[string][]string {
 	tests := map[string][]string{}
 	add := func(reason, test string) { tests[reason] = append(tests[reason], test) }
-	for _, test := range p.tests {
-		if results[test].action == "" {
-			add("no result: not compiled, or the test binary ended early", test)
-		}
-	}
 	for test, r := range results {
-		if r.onlyFull {
+		switch {
+		case r.action == "":
+			add("no result: not compiled, or the test binary ended early", test)
+		case r.onlyFull:
 			add("only with --full", test)
-		} else if r.action == "skip" {
+		case r.action == "skip":
 			add("skipped: "+cmp.Or(r.lastLog, "no reason is given"), test)
 		}
 	}

@@ -45,22 +45,24 @@ func wantTexts(t *testing.T, output string, texts ...string) {
 func TestEachTestRunsOnceOrIsNamed(t *testing.T) {
 	const marks = "test/run/testdata/marks"
 	const onlyFull = "only with --full\n\t" + marks + ": TestFull TestLarge TestSteps/later\n"
+	const underRace = "TestRace+race TestSize/many+race TestSteps+race TestUnmarked+race"
 	for _, c := range []struct{ flag, race, want, leftOut string }{
-		{"-full=false", "no", "TestAlone TestDirective TestNoRace TestRace TestSize/few TestUnmarked", onlyFull},
-		{"-full=false", "yes", "TestAlone TestDirective TestNoRace TestRace+race TestSize/few TestUnmarked", onlyFull},
-		{"-full=true", "no", "TestAlone TestDirective TestFull+race TestLarge TestNoRace TestRace+race TestSize/many+race TestSteps+race TestUnmarked+race", ""},
+		{"-full=false", "no", "TestDirective TestNightly TestNoRace TestRace TestSize/few TestUnmarked", onlyFull},
+		{"-full=false", "yes", "TestDirective TestNightly TestNoRace TestRace+race TestSize/few TestUnmarked", onlyFull},
+		{"-full", "no", "TestDirective TestFull+race TestLarge TestNightly TestNoRace " + underRace, ""},
+		{"-nightly", "no", "TestDirective TestFull+race TestLarge TestNightly+race TestNoRace " + underRace, ""},
 	} {
 		t.Run(c.flag+",race="+c.race, func(t *testing.T) {
-			if c.race == "yes" || c.flag == "-full=true" {
+			if c.race == "yes" || c.leftOut == "" {
 				needRaceDetector(t)
 			}
 			t.Setenv(testhelp.RaceVariable, c.race)
-			output, ran, err := run(t, c.flag, "./testdata/marks", "./testdata/norace")
+			output, ran, err := run(t, c.flag, "./testdata/marks", "./testdata/norace", "./testdata/nightly")
 			if err != nil {
 				t.Fatalf("%v:\n%s", err, output)
 			}
-			if strings.Join(slices.Sorted(slices.Values(ran)), " ") != c.want || ran[len(ran)-1] != "TestAlone" {
-				t.Errorf("ran %v, want %s, and TestAlone last", ran, c.want)
+			if strings.Join(slices.Sorted(slices.Values(ran)), " ") != c.want {
+				t.Errorf("ran %v, want %s", ran, c.want)
 			}
 			wantTexts(t, output,
 				"ok  \tgithub.com/rota-dns/rota/"+marks,
@@ -71,12 +73,24 @@ func TestEachTestRunsOnceOrIsNamed(t *testing.T) {
 	}
 }
 
+func TestRealTimeFollowsVirtualTime(t *testing.T) {
+	for only, want := range map[string]string{
+		"":        "TestSleepsInABubble TestComputes TestSleeps TestRunsAProgram",
+		"virtual": "TestSleepsInABubble TestComputes",
+		"real":    "TestSleeps TestRunsAProgram",
+	} {
+		output, ran, err := run(t, "-only="+only, "./testdata/kinds")
+		if err != nil || strings.Join(ran, " ") != want {
+			t.Errorf("-only=%s: ran %v, want %s: %v\n%s", only, ran, want, err, output)
+		}
+	}
+}
+
 func TestFailuresAreShown(t *testing.T) {
 	for sample, want := range map[string][]string{
 		"failing":  {"--- FAIL: TestBad", "wrong answer", "FAIL\tgithub.com/"},
 		"crashing": {"panic: in a goroutine", "FAIL\tgithub.com/"},
 		"broken":   {"undefined: unknownName", "[build failed]"},
-		"lost":     {`TestTwoMarks asked for the pass "alone", but did not run there`},
 		"record":   {"there are no tests"},
 	} {
 		t.Run(sample, func(t *testing.T) {
@@ -97,7 +111,7 @@ func TestVirtualTimersDoNotCrashTheRaceDetector(t *testing.T) {
 }
 
 func TestFailureIsShownBeforeItsPackageEnds(t *testing.T) {
-	b := &binaryRun{results: map[string]result{}}
+	b := &binaryRun{folder: "sample", results: map[string]result{}}
 	for _, e := range []event{
 		{Action: "output", Test: "TestSlow", Output: "    slow_test.go:1: still running\n"},
 		{Action: "output", Test: "TestBad/good", Output: "    bad_test.go:1: log of a good test\n"},
@@ -109,10 +123,10 @@ func TestFailureIsShownBeforeItsPackageEnds(t *testing.T) {
 		b.add(e)
 	}
 	want := "in sample:\n=== NAME  TestBad/wrong\n    bad_test.go:2: wrong answer\n"
-	if got := b.takeFailure("sample", "TestBad"); got != want {
+	if got := b.takeFailure("TestBad"); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if rest := b.text(true); strings.Contains(rest, "wrong answer") || !strings.Contains(rest, "still running") {
+	if rest := b.text(); strings.Contains(rest, "wrong answer") || !strings.Contains(rest, "still running") {
 		t.Errorf("at the end of the package, the output is %q", rest)
 	}
 }

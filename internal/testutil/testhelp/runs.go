@@ -2,28 +2,14 @@ package testhelp
 
 import (
 	"os"
-	"strings"
 	"testing"
 )
 
-// A Pass is a way in which test/run runs tests. A test that needs another one is skipped and names it, and test/run starts it again there.
-type Pass string
+// RunnerVariable is the environment variable that test/run sets for its tests.
+const RunnerVariable = "ROTA_TESTS_RUNNER"
 
-// The passes.
-const (
-	PassPlain Pass = "plain" // without the race detector
-	PassRace  Pass = "race"  // under the race detector
-	PassAlone Pass = "alone" // without the race detector, when all other tests have ended
-)
-
-// PassVariable is the environment variable in which test/run names the current pass.
-const PassVariable = "ROTA_TESTS_PASS"
-
-// The attributes by which a skipped test tells test/run the reason.
-const (
-	AttrPass = "pass" // the pass that it needs
-	AttrFull = "full" // it belongs to the full run
-)
+// AttrFull is the attribute by which a skipped test tells test/run that it belongs to the full run.
+const AttrFull = "full"
 
 // FullRun reports whether the tests of `test/all --full` run. They do with ROTA_TESTS=all, and if they are selected by hand.
 func FullRun() bool { return !Quick() && os.Getenv("ROTA_TESTS") != "short" }
@@ -59,41 +45,20 @@ func Size[T any](short, full T) T {
 // RaceVariable is the environment variable with which .ci/run asks for the race detector in the short run.
 const RaceVariable = "ROTA_TESTS_RACE"
 
+// IsRaceAsked reports whether [RaceVariable] asks for the race detector.
+func IsRaceAsked() bool { return os.Getenv(RaceVariable) == "yes" }
+
 // RaceRun reports whether this run uses the race detector. A plain `test/all` does not, because Go would have to compile
 // all packages a second time.
-func RaceRun() bool { return FullRun() || os.Getenv(RaceVariable) == "yes" }
+func RaceRun() bool { return FullRun() || IsRaceAsked() }
 
-// Race marks a test that .ci/run runs under the race detector. The full run uses the detector without a mark.
-func Race(t *testing.T) {
-	t.Helper()
-	if RaceRun() {
-		needPass(t, PassRace)
-	}
-}
+// Race marks a test that .ci/run and the full run start under the race detector, whatever its package declares.
+// test/run reads the mark in the source, so the test function must call Race itself.
+func Race(*testing.T) {}
 
-// NoRace marks a test that test/all never runs under the race detector, which makes computing ten times slower. The same code should have a smaller
-// test.
-func NoRace(t *testing.T) {
-	t.Helper()
-	needPass(t, PassPlain)
-}
+// NoRace marks a test that test/all never runs under the race detector, which makes computing ten times slower. The same
+// code should have a smaller test. test/run reads the mark in the source, so the test function must call NoRace itself.
+func NoRace(*testing.T) {}
 
-// Alone marks a test that other tests would disturb, such as one that compares two durations. It includes [NoRace].
-func Alone(t *testing.T) {
-	t.Helper()
-	needPass(t, PassAlone)
-}
-
-// Verbose reports whether a person has asked for -v. [testing.Verbose] is also true in test/run, which uses -json.
-func Verbose() bool { return testing.Verbose() && os.Getenv(PassVariable) == "" }
-
-func needPass(t *testing.T, need Pass) {
-	t.Helper()
-	if strings.Contains(t.Name(), "/") {
-		t.Fatal("Race, NoRace and Alone are for whole tests, not for subtests")
-	}
-	if current := Pass(os.Getenv(PassVariable)); current != "" && current != need {
-		t.Attr(AttrPass, string(need))
-		t.Skipf("it runs in the pass %q", need)
-	}
-}
+// Verbose reports whether a person has asked for -v. [testing.Verbose] is also true in test/run.
+func Verbose() bool { return testing.Verbose() && os.Getenv(RunnerVariable) == "" }

@@ -8,6 +8,7 @@
 //   - Skipping: skip.go
 //   - Random choices: seed.go
 //   - The two runs of test/all, and the race detector: runs.go
+//   - Keeping the load low for tests in real time: load.go
 //   - What only Linux has: system_linux.go, system_other.go
 package testhelp
 

@@ -1,3 +1,3 @@
 package broken
 
-var _ = unknownName
+func Example() { unknownName() }

@@ -7,15 +7,12 @@ import (
 	"github.com/rota-dns/rota/test/run/testdata/record"
 )
 
-//rota:split so that each test must be in exactly one part
-
 func TestSteps(t *testing.T) {
 	if testhelp.Continues(t, "later") {
 		record.Ran(t)
 	}
 }
 
-func TestAlone(t *testing.T)    { testhelp.Alone(t); record.Ran(t) }
 func TestUnmarked(t *testing.T) { record.Ran(t) }
 func TestRace(t *testing.T)     { testhelp.Race(t); record.Ran(t) }
 func TestNoRace(t *testing.T)   { testhelp.NoRace(t); record.Ran(t) }
