@@ -4,6 +4,7 @@ import (
 	"flag"
 	"io/fs"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"runtime"
 	"runtime/pprof"
@@ -43,7 +44,7 @@ func TestWeekOfFaults(t *testing.T) {
 				var heap, goroutines, disk []int
 				for range 7 * *faultWeeks {
 					r.passDay(slices.DeleteFunc(plan.drawSteps(random, 20), faultStep.endsProcess))
-					heap = append(heap, (liveHeap()-raftBuffers())>>10)
+					heap = append(heap, (liveHeap()-raftBuffers()-memoryOfIncidents(r.Nodes))>>10)
 					goroutines = append(goroutines, runtime.NumGoroutine())
 					disk = append(disk, sizeOfFiles(t, dir)>>10)
 				}
@@ -128,6 +129,17 @@ func raftBuffers() int {
 	var stacks strings.Builder
 	_ = pprof.Lookup("goroutine").WriteTo(&stacks, 2) // a Builder returns no error
 	return perConnection * strings.Count(stacks.String(), "raft.(*NetworkTransport).handleConn(")
+}
+
+// memoryOfIncidents estimates the memory of the incidents, which grow for months before they reach their limit;
+// sizeOfFiles checks that limit. A node keeps each incident twice: as values, and as JSON.
+func memoryOfIncidents(nodes []*nodetest.Node) (size int) {
+	for _, m := range nodes {
+		if file, err := os.Stat(filepath.Join(m.Dir, fileOfIncidents)); err == nil {
+			size += 2 * int(file.Size())
+		}
+	}
+	return size
 }
 
 // fileLimits has the files that grow for more than a week before they reach their limits.
