@@ -40,6 +40,7 @@ type pairing struct {
 	started          time.Time
 
 	settled atomic.Bool // this node leads, and neither of the two decides alone
+	wasPair atomic.Bool // this node has led as one of two voters, and has not seen them settle since a third has voted
 }
 
 // optionsOf returns publish.Options.Pair.
@@ -50,7 +51,7 @@ func (p *pairing) optionsOf(c config.Publisher) *publish.Pair {
 	return &publish.Pair{
 		Node: shortHash(p.raft.Status().NodeID), ReadGap: c.AloneReadGap, Permit: p.permit, Findings: p.findings,
 		FailedOver: p.local.hold,
-		Unsettled:  func() bool { return !p.settled.Load() && p.applies() },
+		Unsettled:  func() bool { return !p.settled.Load() && (p.wasPair.Load() || p.applies()) },
 	}
 }
 
@@ -157,11 +158,21 @@ func (p *pairing) whenever(ctx context.Context, holds func() bool, task func(con
 	return nil
 }
 
-// watchCopies keeps settled up to date while this node leads.
+// watchCopies keeps settled up to date while this node leads. The vote of a third node does not end the watch, because
+// the second node may still have a hold that the leader lacks.
 func (p *pairing) watchCopies(ctx context.Context) error {
 	defer p.settled.Store(false)
+	defer p.wasPair.Store(false)
+	var partner string
 	for {
-		settled := p.applies() && !p.local.current.Load().decidesAlone() && !p.otherMayHaveCopy(ctx)
+		isPair := p.applies()
+		if isPair {
+			_, partner, _ = p.voters()
+		} else if p.settled.Load() {
+			partner = ""
+		}
+		p.wasPair.Store(partner != "")
+		settled := partner != "" && !p.local.current.Load().decidesAlone() && !p.mayHaveCopy(ctx, partner, isPair)
 		if p.settled.Swap(settled) != settled {
 			p.decisionsChanged.Fire()
 		}
@@ -171,12 +182,15 @@ func (p *pairing) watchCopies(ctx context.Context) error {
 	}
 }
 
-func (p *pairing) otherMayHaveCopy(ctx context.Context) (has bool) {
+// mayHaveCopy asks the other node of the pair. Its silence counts only if isPair, because three voters must go on
+// without a dead node.
+func (p *pairing) mayHaveCopy(ctx context.Context, partner string, isPair bool) (has bool) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	_, other, _ := p.voters()
-	err := p.net.Call(ctx, other, http.MethodGet, membership.AlonePath, nil, &has)
-	return err != nil || has
+	if err := p.net.Call(ctx, partner, http.MethodGet, membership.AlonePath, nil, &has); err != nil {
+		return isPair
+	}
+	return has
 }
 
 func (p *pairing) serveHasCopy(context.Context, link.Identity, struct{}) (bool, error) {

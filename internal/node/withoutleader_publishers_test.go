@@ -310,3 +310,32 @@ func settlesOn(p *nodetest.Pair, want string, within time.Duration) {
 		}
 	}
 }
+
+// A third node may get its vote before the leader has the hold that the second node has made alone.
+func TestThirdVoterEndsNoStrictHold(t *testing.T) {
+	for name, secondNodeDies := range map[string]bool{"the second node runs": false, "the second node dies": true} {
+		t.Run(name, func(t *testing.T) {
+			inPair(t, nodetest.BINDWithoutLeader, withVault, func(p *nodetest.Pair) {
+				third := p.Add()
+				third.Join()
+				p.CutLine()
+				p.Await("the vault is at the standby", func() bool { return p.ServersOf("vault") == "2" })
+				time.Sleep(5 * time.Second)
+				p.PowerOff(p.B)
+				p.Await("the main server has the other names", func() bool { return strings.HasPrefix(p.DNS(), "both=1 main=1") })
+
+				repair(p, p.B, rota.Up) // the node passes its hold on a second after its start
+				for p.Leader() == nil {
+					time.Sleep(10 * time.Millisecond)
+				}
+				third.Start()
+				p.Await("the third node votes", func() bool { return p.Leader() != nil && p.Leader().Status().Voters == 3 })
+				if secondNodeDies { // the leader must not wait for it, because two voters remain
+					time.Sleep(1500 * time.Millisecond)
+					p.B.Kill()
+				}
+				settlesOn(p, "both=12 main=1 ", 2*time.Minute)
+			})
+		})
+	}
+}
