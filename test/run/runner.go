@@ -151,6 +151,7 @@ func (r *runner) command(j job) *exec.Cmd {
 		size = "all"
 	}
 	cmd.Dir, cmd.Stderr = j.pkg.Dir, os.Stderr
-	cmd.Env = append(cmd.Environ(), "ROTA_TESTS="+size, testhelp.RunnerVariable+"=yes")
+	const noPauseAtExit = "GORACE=atexit_sleep_ms=0" // the race detector would add a second to each process
+	cmd.Env = append(cmd.Environ(), "ROTA_TESTS="+size, testhelp.RunnerVariable+"=yes", noPauseAtExit)
 	return cmd
 }
