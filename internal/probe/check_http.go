@@ -105,7 +105,8 @@ func probeHTTP(ctx context.Context, r *run) finding {
 	if p.path == "" {
 		p.path = "/"
 	}
-	if r.page.isNext {
+	asksBothPorts := r.plan.once || r.page.mayBeOutdated()
+	if r.page.isNext && !asksBothPorts {
 		if f, hasFinding := r.probePage(ctx, p); hasFinding {
 			return f
 		}
@@ -116,7 +117,7 @@ func probeHTTP(ctx context.Context, r *run) finding {
 			if hops > 0 && f.status == rota.Up && isLoginPath(p.path) {
 				f.redirect = r.shownRedirect(p, p.path)
 			}
-			if f.redirectsToPage && r.plan.once {
+			if f.redirectsToPage && asksBothPorts {
 				return r.addPage(ctx, p, f)
 			}
 			return f

@@ -68,6 +68,10 @@ type pageJob struct {
 	path string // empty: the check's own path
 }
 
+// mayBeOutdated reports whether the probe must ask port 80 for the path again. A deploy may have moved the redirect from
+// /v1/ to /v2/, and /v1/ would then fail for ever.
+func (j pageJob) mayBeOutdated() bool { return j.hasFailed && j.path != "" }
+
 // after returns the state after a probe. redirects says whether port 80 has answered with a redirect to the page.
 func (s pageState) after(page pageResult, status rota.Status, redirects bool) pageState {
 	if page.askedPort80() && status == rota.Up && !redirects {
@@ -240,14 +244,14 @@ func pagePath(from httpRequest, location string) string {
 	return strings.Clone(path) // the location may share the memory of the response
 }
 
-// addPage requests the page after the redirect has passed. It is for Prober.Once, which has no later probe.
+// addPage requests the page after the redirect has passed, for a probe that asks both ports.
 func (r *run) addPage(ctx context.Context, configured httpRequest, redirect finding) finding {
 	if r.answered.IsZero() {
 		r.answered = r.now() // the response time of a target stays that of the configured request
 	}
 	r.page.path = redirect.pagePath
-	page, _ := r.probePage(ctx, configured)
-	if page.status == rota.Down {
+	page, hasFinding := r.probePage(ctx, configured)
+	if hasFinding && page.status != rota.Up {
 		return page
 	}
 	if page.sawHTTPS {

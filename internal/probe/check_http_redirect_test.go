@@ -292,6 +292,36 @@ func TestPageFollowsAChangedRedirect(t *testing.T) {
 	})
 }
 
+func TestFailingPageFollowsAChangedRedirect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newRedirectingProxies(t)
+		w.reply = redirectTo(func(r *http.Request) string {
+			if r.RequestURI == "/v2/" {
+				return "200"
+			}
+			return "502"
+		})
+		p, target := New(Options{Network: w}), rota.NewTarget(mainProxy, plainCheck("www"))
+		p.Set([]rota.Target{target})
+		for i, step := range []struct {
+			path string
+			want rota.Status
+		}{{"/v1/", rota.Down}, {"/v2/", rota.Up}, {"/v3/", rota.Down}, {"/v4/", rota.Down}} {
+			w.change(func() { w.location = "https://www" + step.path })
+			if i == 0 {
+				runProber(t, p)
+			}
+			time.Sleep(time.Minute)
+			for range 60 {
+				time.Sleep(time.Second)
+				if got := p.Report().Opinion(target.ID).Status; got != step.want {
+					t.Fatalf("behind the redirect to %s, the target is %v", step.path, got)
+				}
+			}
+		}
+	})
+}
+
 func TestTimesBehindARedirect(t *testing.T) {
 	for name, c := range map[string]struct {
 		port443  string
