@@ -146,11 +146,12 @@ func TestUpgradeOfAnEarlyRelease(t *testing.T) {
 	c.verify()
 }
 
-// The last release refuses the upgraded data directory. The way back is a backup from before the upgrade.
+// A release with the previous format refuses the upgraded data directory. The way back is a backup from before the upgrade.
 func TestGoingBackWithABackup(t *testing.T) {
 	testhelp.Full(t)
 	testhelp.Parallel(t)
-	old := buildReleased(t, lastRelease)
+	const releaseWithPreviousFormat = "a0695e4a"
+	old := buildReleased(t, releaseWithPreviousFormat)
 	n := newNode(t, `
 node: {data_dir: "DATA"}
 api: {listen: ""}
