@@ -38,7 +38,7 @@ jobs:
         if: failure()
         uses: actions/upload-artifact@v7
         with:
-          name: fuzz
+          name: fuzz-${{ matrix.time }}
           path: |
             cmd/**/testdata/fuzz
             internal/**/testdata/fuzz

@@ -36,7 +36,7 @@ type setting struct {
 var (
 	bubble       = regexp.MustCompile(`^synctest\.Test$`)
 	otherProgram = regexp.MustCompile(`^testhelp\.(Uses|Root)$`)
-	waiting      = regexp.MustCompile(`^(time\.(Sleep|After)|(net|tls)\.(Listen|Dial).*|httptest\.New.*Server|exec\.Command.*)$`)
+	waiting      = regexp.MustCompile(`^(time\.(Sleep|After)|(net|tls)\.(Listen|Dial).*|httptest\.New.*Server|exec\.Command.*|timeouts\..*)$`)
 )
 
 // jobs divides the tests of a package between processes.
@@ -65,9 +65,9 @@ func (p *testPackage) settingOf(test string, o options) setting {
 	if reaches(otherProgram) || !hasBubble && reaches(waiting) {
 		s.kind = realTime
 	}
-	// In Go 1.26, all timers of a bubble share one context of the race detector, which crashes if two threads use it at
-	// once (golang/go#78156). The detector also finds races between the goroutines of one thread.
-	s.oneThread = s.kind == virtualTime || hasBubble && s.race
+	// Goroutines in a bubble mostly wake each other, which is cheaper on one thread. In Go 1.26, the race detector can
+	// also crash if two threads use the timers of one bubble (golang/go#78156).
+	s.oneThread = hasBubble
 	return s
 }
 
@@ -75,16 +75,14 @@ func (p *testPackage) usesRaceDetector(test string, o options) bool {
 	switch {
 	case slices.Contains(p.calls[test], "testhelp.Race"):
 		return o.full || testhelp.IsRaceAsked()
-	case slices.Contains(p.calls[test], "testhelp.NoRace"), p.directives["//rota:norace"]:
+	case slices.Contains(p.calls[test], "testhelp.NoRace"), p.noRace:
 		return false
-	case p.directives["//rota:nightlyrace"]:
-		return o.nightly
 	}
 	return o.full
 }
 
 // reaches reports whether a function calls a name, itself or through other functions. It goes by names, not by
-// types, so it can err. A test of the wrong kind still runs, and only disturbs the balance of the load.
+// types, so it can err. A test of the wrong kind still runs.
 func (p *testPackage) reaches(function string, name *regexp.Regexp, seen map[string]bool) bool {
 	if seen[function] {
 		return false

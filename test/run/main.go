@@ -2,7 +2,7 @@
 // then runs the tests in virtual time, and then the tests in real time, because busy processors make those fail.
 // At the end it lists the slowest tests, the processor time of each package, and what was left out.
 //
-//	go run ./test/run [-full | -nightly] [-only virtual|real] [PACKAGE…]
+//	go run ./test/run [-full] [-only virtual|real] [PACKAGE…]
 package main
 
 import (
@@ -13,17 +13,15 @@ import (
 
 // options choose the tests of a run.
 type options struct {
-	full, nightly bool
-	only          kind // empty: both kinds
+	full bool
+	only kind // empty: both kinds
 }
 
 func main() {
 	var o options
 	flag.BoolVar(&o.full, "full", false, "also run the tests that are marked Full, and use the race detector by default")
-	flag.BoolVar(&o.nightly, "nightly", false, "like -full, with the race detector for all tests of whole nodes")
 	only := flag.String("only", "", "run only the tests in `virtual` time, or only those in real time")
 	flag.Parse()
-	o.full = o.full || o.nightly
 	o.only = kind(*only)
 
 	patterns := flag.Args()

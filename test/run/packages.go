@@ -20,9 +20,9 @@ type testPackage struct {
 	ImportPath, Dir string
 	Module          struct{ Path, Dir string }
 
-	tests      []string            // as "package.TestName"
-	directives map[string]bool     // such as "//rota:norace"
-	calls      map[string][]string // what each function of the tests and of their helpers calls
+	tests  []string            // as "package.TestName"
+	noRace bool                // a test file has the line "//rota:norace REASON"
+	calls  map[string][]string // what each function of the tests and of their helpers calls
 }
 
 var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
@@ -39,7 +39,7 @@ func listPackages(patterns []string) (packages []*testPackage, err error) {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
 	for decoder := json.NewDecoder(strings.NewReader(string(out))); decoder.More(); {
-		p := &testPackage{directives: map[string]bool{}, calls: map[string][]string{}}
+		p := &testPackage{calls: map[string][]string{}}
 		if err := decoder.Decode(p); err != nil {
 			return nil, err
 		}
@@ -88,8 +88,7 @@ func (p *testPackage) read(pattern string, isRead map[string]bool) error {
 
 func (p *testPackage) add(file *ast.File, isTestFile bool) {
 	for _, group := range file.Comments {
-		word, _, _ := strings.Cut(group.List[0].Text, " ")
-		p.directives[word] = true
+		p.noRace = p.noRace || strings.HasPrefix(group.List[0].Text, "//rota:norace ")
 	}
 	own := file.Name.Name + "."
 	for _, declaration := range file.Decls {
@@ -104,17 +103,18 @@ func (p *testPackage) add(file *ast.File, isTestFile bool) {
 			p.tests = append(p.tests, name)
 		}
 		for node := range ast.Preorder(f) {
-			call, isCall := node.(*ast.CallExpr)
-			if !isCall {
-				continue
-			}
-			// An argument may be a function, as in synctest.Test(t, test).
-			for _, function := range append(call.Args, call.Fun) {
-				switch function := function.(type) {
-				case *ast.Ident:
-					p.calls[name] = append(p.calls[name], own+function.Name)
-				case *ast.SelectorExpr:
-					p.calls[name] = append(p.calls[name], types.ExprString(function), own+"."+function.Sel.Name)
+			switch node := node.(type) {
+			case *ast.SelectorExpr: // such as time.Sleep or timeouts.Short
+				p.calls[name] = append(p.calls[name], types.ExprString(node))
+			case *ast.CallExpr:
+				// An argument may be a function, as in synctest.Test(t, test).
+				for _, function := range append(node.Args, node.Fun) {
+					switch function := function.(type) {
+					case *ast.Ident:
+						p.calls[name] = append(p.calls[name], own+function.Name)
+					case *ast.SelectorExpr:
+						p.calls[name] = append(p.calls[name], own+"."+function.Sel.Name)
+					}
 				}
 			}
 		}

@@ -47,17 +47,16 @@ func TestEachTestRunsOnceOrIsNamed(t *testing.T) {
 	const onlyFull = "only with --full\n\t" + marks + ": TestFull TestLarge TestSteps/later\n"
 	const underRace = "TestRace+race TestSize/many+race TestSteps+race TestUnmarked+race"
 	for _, c := range []struct{ flag, race, want, leftOut string }{
-		{"-full=false", "no", "TestDirective TestNightly TestNoRace TestRace TestSize/few TestUnmarked", onlyFull},
-		{"-full=false", "yes", "TestDirective TestNightly TestNoRace TestRace+race TestSize/few TestUnmarked", onlyFull},
-		{"-full", "no", "TestDirective TestFull+race TestLarge TestNightly TestNoRace " + underRace, ""},
-		{"-nightly", "no", "TestDirective TestFull+race TestLarge TestNightly+race TestNoRace " + underRace, ""},
+		{"-full=false", "no", "TestDirective TestNoRace TestRace TestSize/few TestUnmarked", onlyFull},
+		{"-full=false", "yes", "TestDirective TestNoRace TestRace+race TestSize/few TestUnmarked", onlyFull},
+		{"-full", "no", "TestDirective TestFull+race TestLarge TestNoRace " + underRace, ""},
 	} {
 		t.Run(c.flag+",race="+c.race, func(t *testing.T) {
 			if c.race == "yes" || c.leftOut == "" {
 				needRaceDetector(t)
 			}
 			t.Setenv(testhelp.RaceVariable, c.race)
-			output, ran, err := run(t, c.flag, "./testdata/marks", "./testdata/norace", "./testdata/nightly")
+			output, ran, err := run(t, c.flag, "./testdata/marks", "./testdata/norace")
 			if err != nil {
 				t.Fatalf("%v:\n%s", err, output)
 			}

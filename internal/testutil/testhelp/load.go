@@ -9,13 +9,17 @@ import (
 	"time"
 )
 
-// A test in real time begins when the processors have been idle for idleShare of idleWindow. The limit is no fixed
-// number of tests, because one test of Kubernetes needs as much processor time as dozens of tests that wait for a TTL.
+// A test in real time begins when the processors have been idle for idleShare of idleWindow, and the load average is
+// below maxLoad for each processor. The idle time reacts at once, and the load average also covers a short lull.
+//
+// The limit is no fixed number of tests, because one test of Kubernetes needs as much processor time as dozens of tests
+// that wait for a TTL.
 const (
 	idleWindow = 500 * time.Millisecond
 	idleShare  = 0.5
+	maxLoad    = 1.75
 
-	maxIdleWait = 30 * time.Second // so that a run also ends on a machine that other programs keep busy
+	maxIdleWait = time.Minute // so that a run also ends on a machine that other programs keep busy
 )
 
 // nextTest lets tests begin one after the other, so that each test sees the load of the test before.
@@ -34,28 +38,41 @@ func Parallel(t *testing.T) {
 }
 
 // AwaitIdleProcessors waits until the machine has time for another test. It returns at once if the system is not Linux.
+// In a container, it sees the figures of the host.
 func AwaitIdleProcessors() {
-	enough := idleShare * idleWindow.Seconds() * float64(runtime.NumCPU())
-	for range maxIdleWait / idleWindow {
-		before, err := idleSeconds()
-		if err != nil {
-			return
-		}
+	processors := float64(runtime.NumCPU())
+	before, err := readLoad()
+	for waited := time.Duration(0); err == nil && waited < maxIdleWait; waited += idleWindow {
 		time.Sleep(idleWindow)
-		after, err := idleSeconds()
-		if err != nil || after-before >= enough {
+		var now machineLoad
+		now, err = readLoad()
+		wasIdle := now.idleSeconds-before.idleSeconds >= idleShare*idleWindow.Seconds()*processors
+		if wasIdle && now.average < maxLoad*processors {
 			return
 		}
+		before = now
 	}
 }
 
-// idleSeconds returns the sum of the times for which the processors have been idle since the boot.
-func idleSeconds() (idle float64, err error) {
-	text, err := os.ReadFile("/proc/uptime")
-	if err != nil {
-		return 0, err
-	}
+type machineLoad struct {
+	idleSeconds float64 // of all processors since the boot
+	average     float64 // of the last minute
+}
+
+func readLoad() (l machineLoad, err error) {
 	var uptime float64
-	_, err = fmt.Sscan(string(text), &uptime, &idle)
-	return idle, err
+	if err := scanFile("/proc/uptime", &uptime, &l.idleSeconds); err != nil {
+		return l, err
+	}
+	err = scanFile("/proc/loadavg", &l.average)
+	return l, err
+}
+
+func scanFile(path string, numbers ...any) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Sscan(string(text), numbers...)
+	return err
 }
