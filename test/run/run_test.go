@@ -73,13 +73,13 @@ func TestEachTestRunsOnceOrIsNamed(t *testing.T) {
 }
 
 func TestRealTimeFollowsVirtualTime(t *testing.T) {
-	for only, want := range map[string]string{
-		"":        "TestSleepsInABubble TestComputes TestSleeps TestRunsAProgram",
-		"virtual": "TestSleepsInABubble TestComputes",
-		"real":    "TestSleeps TestRunsAProgram",
-	} {
+	for only, want := range map[string]string{"": "virtual virtual real real", "virtual": "virtual virtual", "real": "real real"} {
 		output, ran, err := run(t, "-only="+only, "./testdata/kinds")
-		if err != nil || strings.Join(ran, " ") != want {
+		// The tests of one kind may run in any order.
+		kinds := strings.NewReplacer(
+			"TestSleepsInABubble", "virtual", "TestComputes", "virtual", "TestSleeps", "real", "TestRunsAProgram", "real",
+		).Replace(strings.Join(ran, " "))
+		if err != nil || kinds != want {
 			t.Errorf("-only=%s: ran %v, want %s: %v\n%s", only, ran, want, err, output)
 		}
 	}
