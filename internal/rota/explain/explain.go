@@ -174,8 +174,10 @@ func (v *explainedService) explainCandidate(m selection.Candidate) EndpointExpla
 		x.Name, x.File, x.Node, x.Site, x.Priority = e.Name, e.Labels[rota.FileLabel], e.Labels[rota.NodeLabel], e.Site, e.Priority
 		for _, u := range e.Checks {
 			t := e.Target(u)
+			isOnTrial := !u.Observe && v.state.Health().OnTrial(v.Name, u.Check)
 			x.Checks = append(x.Checks, CheckExplanation{
-				Check: u.Check.ShownName(), Target: t.ID, Asks: asks(u, t), Observe: u.Observe, Verdict: v.state.Verdict(t.ID), Trial: !u.Observe && v.state.Health().OnTrial(v.Name, u.Check),
+				Check: u.Check.ShownName(), Target: t.ID, Asks: asks(u, t),
+				Observe: u.Observe, Verdict: v.state.Verdict(t.ID), Trial: isOnTrial,
 			})
 		}
 	}

@@ -42,7 +42,8 @@ func (r *replay) addFailures() error {
 					continue
 				}
 				target := e.Target(u).ID // it changes with the timing, so that of a guessed definition may be another one
-				own := slices.DeleteFunc(slices.Clone(byQuestion[target.QuestionWithSecrets()]), func(x verdict) bool { return x.Target != target && !v.guessed })
+				isOfAnotherTarget := func(x verdict) bool { return x.Target != target && !v.guessed }
+				own := slices.DeleteFunc(slices.Clone(byQuestion[target.QuestionWithSecrets()]), isOfAnotherTarget)
 				for _, x := range append([]verdict{r.verdictBefore(id, target, own)}, own...) {
 					x.check = len(checks)
 					all = append(all, x)
