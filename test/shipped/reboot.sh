@@ -1,29 +1,6 @@
 # shellcheck shell=bash
-# Two servers with a node each, as in docs/start/two-servers.md. The main server reboots with rota-drain@, and without.
-. ./servers.sh
-
-step 'two servers form a cluster'
-new_server web1
-new_server web2
-cat >/srv/web1/etc/rota/rota.yaml <<'END'
-notify: [{type: webhook, url: "http://192.0.2.53/"}]
-services:
-  www.example.org:
-    endpoints: [192.0.2.10, {address: 192.0.2.11, priority: 2}]
-    check: {type: http}
-    interval: 2s
-    ttl: 5
-    publish: rfc2136://192.0.2.53/example.org?key=file:tsig.key
-END
-on web1 systemctl restart rota
-on web1 rota cluster bootstrap --systemd --advertise 192.0.2.10
-on web2 rota cluster join --systemd @rota.join --advertise 192.0.2.11
-eventually 'no problems found' on web2 rota cluster verify
-eventually 192.0.2.10 addresses www.example.org 192.0.2.53
-for server in web1 web2; do
-	on $server systemctl enable --now "rota-drain@${address_of[$server]}"
-	eventually 'a shutdown would drain .*' unit_log $server
-done
+# The main server of a pair reboots with rota-drain@, and without.
+. ./pair.sh
 
 # reboot_main TEXT keeps web1 away for long enough that a failover is told.
 reboot_main() {
@@ -48,10 +25,6 @@ reboot_main 'with the unit'
 unit_log web1
 (($(requests lost) == 0 && $(messages) == 0)) || fail 'somebody has noticed the reboot'
 [[ $(on web1 rota get overrides) != *reboot* ]] || fail 'the drain has not ended'
-
-step 'one server reboots after the other, and nobody notices'
-reboot_in_turn 'a node on each server' web1 web2
-reboot_in_turn 'a node on each server' web2 web1
 
 step 'without the unit, requests are lost and a message is sent'
 on web1 systemctl disable --now rota-drain@192.0.2.10
