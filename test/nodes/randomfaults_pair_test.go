@@ -20,9 +20,9 @@ type faultPair struct {
 	takenAway map[string]bool              // a node may have removed the endpoint, and no leader has had the time to restore it
 }
 
-// newFaultPair returns nil unless the cluster has exactly two voters.
+// newFaultPair returns nil unless the cluster has exactly two voters that may write alone.
 func newFaultPair(j *faultJudge) *faultPair {
-	if j.c.Mode != nodetest.Raft || len(j.c.Nodes) != 2 {
+	if j.c.Mode != nodetest.Raft || len(j.c.Nodes) != 2 || j.c.BIND == nodetest.BINDOnlyByLeader {
 		return nil
 	}
 	return &faultPair{judge: j, noDNS: map[*nodetest.Node]time.Time{}, written: map[string]time.Time{}, takenAway: map[string]bool{}}

@@ -78,7 +78,9 @@ func newFaultRun(t *testing.T, dir string, plan faultPlan, text string) *faultRu
 		text += `vantage: {uplink: {checks: ["tcp://` + nodetest.UplinkHost + `:80"]}}` + "\n"
 	}
 	r := &faultRun{history: new(faultHistory)}
-	r.Cluster = nodetest.Start(t, dir, text, nodetest.InMode(plan.mode, plan.nodes), func(c *nodetest.Cluster) { c.Net, c.Logs = sim.NewNetwork(plan.seed), r.history })
+	r.Cluster = nodetest.Start(t, dir, text, nodetest.InMode(plan.mode, plan.nodes), func(c *nodetest.Cluster) {
+		c.Net, c.Logs, c.BIND = sim.NewNetwork(plan.seed), r.history, plan.bind
+	})
 	t.Cleanup(r.repairMachines)
 	time.Sleep(15 * time.Second) // for the first verdicts
 	r.judge = newFaultJudge(newFaultWorld(r.Cluster, plan.checksUplink))

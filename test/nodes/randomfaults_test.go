@@ -211,9 +211,17 @@ type faultSetup struct {
 	name  string
 	mode  nodetest.Mode
 	nodes int
+	bind  string // the keys of the publisher for the other DNS
 }
 
-var faultSetups = []faultSetup{{"one", nodetest.Alone, 1}, {"two", nodetest.Raft, 2}, {"three", nodetest.Raft, 3}, {"five", nodetest.Raft, 5}, {"lease", nodetest.Lease, 2}}
+var faultSetups = []faultSetup{
+	{"one", nodetest.Alone, 1, nodetest.DefaultBIND},
+	{"two", nodetest.Raft, 2, nodetest.DefaultBIND},
+	{"keep", nodetest.Raft, 2, nodetest.BINDOnlyByLeader}, // unlike a pair's default, it permits no needless move
+	{"three", nodetest.Raft, 3, nodetest.DefaultBIND},
+	{"five", nodetest.Raft, 5, nodetest.DefaultBIND},
+	{"lease", nodetest.Lease, 2, nodetest.DefaultBIND},
+}
 
 func faultSetupNamed(name string) faultSetup {
 	return faultSetups[slices.IndexFunc(faultSetups, func(s faultSetup) bool { return s.name == name })]

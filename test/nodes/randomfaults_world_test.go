@@ -327,7 +327,7 @@ func (f faultFile) render(c *nodetest.Cluster) (text, publishers string) {
 		signed = ", key: " + f.key
 	}
 	for _, name := range f.publishers {
-		publishers += nodetest.Publisher(name, nodetest.DefaultBIND+signed)
+		publishers += nodetest.Publisher(name, c.BIND+signed)
 	}
 
 	blocks := "{type: api, publish: dns}"

@@ -142,7 +142,8 @@ func (r *runner) run(j job) {
 func (r *runner) command(j job) *exec.Cmd {
 	binary := filepath.Join(r.binaries(j.race), j.pkg.Dir, filepath.Base(j.pkg.Dir)+".test")
 	selection := "-test.run=^(" + strings.Join(j.tests, "|") + ")$"
-	cmd := exec.Command("go", "tool", "test2json", "-t", binary, "-test.v=test2json", "-test.paniconexit0", "-test.timeout=2h", selection)
+	// On a busy machine, the tests of test/e2e wait for idle processors for up to two hours in all.
+	cmd := exec.Command("go", "tool", "test2json", "-t", binary, "-test.v=test2json", "-test.paniconexit0", "-test.timeout=4h", selection)
 	if j.oneThread {
 		cmd.Args = append(cmd.Args, "-test.cpu=1")
 	}
