@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"maps"
 	"regexp"
 	"slices"
@@ -24,17 +25,18 @@ var ownSentences = []exception{
 		},
 	},
 	{
-		"The reason of a vote is stored in events. A value would need a new format.",
-		[]string{
-			"rota/explain/sharedreason.go:FailureOf", "rota/leader/count.go:cannotVote", "rota/vote.go:IsShared",
-			"scenario/replay/silences.go:isAbsent",
-		},
+		"Votes and reports from before format 13 have their cause only in words.",
+		[]string{"rota/stored_votes.go:CauseFromWords"},
+	},
+	{
+		"It groups equal failures for people. If the search fails, a failure is listed twice.",
+		[]string{"rota/explain/sharedreason.go:FailureOf"},
 	},
 	{
 		"A publisher's error begins with its zone, which these texts already name. If the search fails, they repeat it.",
 		[]string{
 			"client/view/plan.go:WritePlans", "status/clients_records.go:cannotWrite", "status/troubles.go:writeTroubles",
-			"status/problems_dns.go:failingProblem",
+			"status/problems_dns.go:failingProblem", "client/view/plan.go:withPlace",
 		},
 	},
 	{
@@ -62,13 +64,36 @@ var ownSentences = []exception{
 		[]string{"page/balancing_templ.go:endpointDetails"},
 	},
 	{
+		"They shorten a reason for another sentence. No decision and no level depends on them.",
+		[]string{"cmd/rota/explain.go:changeReasons", "rota/explain/explain.go:briefReason", "status/problems_votes.go:sentence"},
+	},
+	{
 		"It does not send a reason twice, and sends it in full if the text lacks it.",
 		[]string{"node/membership/nodehealth.go:kindToSend"},
 	},
 }
 
-// maxOwnSentences keeps ownSentences from becoming the usual way.
-const maxOwnSentences = 15
+// maxOwnSentences keeps the functions of ownSentences from becoming the usual way.
+const maxOwnSentences = 23
+
+// anySentences lists the functions that treat every text alike, and learn no fact from it.
+var anySentences = []exception{
+	{
+		"They lay a text out, or make it safe.",
+		[]string{
+			"client/view/hints.go:InText", "client/view/hints.go:Command", "client/view/screen.go:Printable",
+			"nagios/nagios.go:Line", "notify/cut.go:cutAtSpace", "page/text.go:parts", "provider/rest/client.go:Clean",
+			"status/wording.go:sentence", "terraform/client.go:withoutPositions",
+		},
+	},
+	{
+		"They search for what the user has typed, or parse it.",
+		[]string{
+			"page/filter.go:isInText", "provider/zonefile/signed.go:typeOf", "scenario/step.go:ParseStep",
+			"scenario/step.go:splitWords", "scenario/testfile/conditions.go:matches",
+		},
+	},
+}
 
 // foreignSentences lists the searches in texts that rota has not written, and for which their authors offer no value.
 var foreignSentences = []exception{
@@ -108,11 +133,15 @@ type exception struct {
 // Whoever knows a fact passes it on as a value. If code searched a sentence for the fact, then better wording of that
 // sentence could change what rota does.
 func TestSentencesAreNotSearched(t *testing.T) {
-	if len(ownSentences) > maxOwnSentences {
-		t.Errorf("ownSentences has %d entries, want at most %d", len(ownSentences), maxOwnSentences)
+	count := 0
+	for _, e := range ownSentences {
+		count += len(e.functions)
+	}
+	if count > maxOwnSentences {
+		t.Errorf("ownSentences has %d functions, want at most %d", count, maxOwnSentences)
 	}
 	needed := map[string]bool{}
-	for _, e := range slices.Concat(ownSentences, foreignSentences) {
+	for _, e := range slices.Concat(ownSentences, anySentences, foreignSentences) {
 		if e.reason == "" {
 			t.Errorf("the exception for %s has no reason", e.functions)
 		}
@@ -121,18 +150,14 @@ func TestSentencesAreNotSearched(t *testing.T) {
 		}
 	}
 	files, fset := source(t)
-	for _, f := range files {
-		if f.test || isForTests(f.dir) {
+	files = slices.DeleteFunc(slices.Clone(files), func(f file) bool { return f.test || isForTests(f.dir) })
+	for _, s := range searchesIn(files) {
+		function := strings.TrimPrefix(s.file, "internal/") + ":" + s.function
+		if _, listed := needed[function]; listed {
+			needed[function] = true
 			continue
 		}
-		for _, s := range searchesIn(f) {
-			function := strings.TrimPrefix(f.name, "internal/") + ":" + s.function
-			if _, listed := needed[function]; listed {
-				needed[function] = true
-				continue
-			}
-			t.Errorf("%v: %s searches a sentence: pass the fact on as a value", fset.Position(s.at), s.function)
-		}
+		t.Errorf("%v: %s searches a sentence: pass the fact on as a value", fset.Position(s.at), s.function)
 	}
 	for _, function := range slices.Sorted(maps.Keys(needed)) {
 		if !needed[function] {
@@ -143,24 +168,28 @@ func TestSentencesAreNotSearched(t *testing.T) {
 
 func TestSearchesAreFound(t *testing.T) {
 	for body, want := range map[string]int{
-		`strings.Contains(err.Error(), "gone")`:                                                 1,
-		`strings.HasPrefix(strings.ToLower(p.Reason), "status 4")`:                              1,
-		`pattern.MatchString(p.Why)`:                                                            1,
-		`words.Replace(err.Error())`:                                                            1,
-		`said := p.Cause + "."; strings.Cut(said, "; ")`:                                        1,
-		`for _, note := range s.Notes { strings.Index(note, "standby") }`:                       1,
-		`slices.ContainsFunc(s.Notes, func(n string) bool { return strings.Contains(n, "x") })`: 1,
-		`strings.TrimPrefix(p.Text, "held: ")`:                                                  1,
-		`strings.TrimSuffix(p.Effect, ".")`:                                                     0,
-		`strings.ReplaceAll(err.Error(), "\n", "; ")`:                                           0,
-		`strings.Contains(p.Name, "www")`:                                                       0,
-		`strings.Join(s.Notes, ", ")`:                                                           0,
+		`strings.Contains(err.Error(), "gone")`:                                                                          1,
+		`strings.HasPrefix(strings.ToLower(p.Reason), "status 4")`:                                                       1,
+		`pattern.MatchString(p.Why)`:                                                                                     1,
+		`words.Replace(err.Error())`:                                                                                     1,
+		`said := p.Cause + "."; strings.Cut(said, "; ")`:                                                                 1,
+		`for _, note := range s.Notes { strings.Index(note, "standby") }`:                                                1,
+		`slices.ContainsFunc(s.Notes, func(n string) bool { return strings.Contains(n, "x") })`:                          1,
+		`strings.TrimPrefix(p.Text, "held: ")`:                                                                           1,
+		`g(v.Reason) }; func g(s string) { strings.HasPrefix(s, "connect:")`:                                             1,
+		`p.g(1, v.Reason) }; func g(n int, s string) { h(s) }; func h(s string) { strings.Index(s, "x")`:                 1,
+		`is := func(s string) bool { return strings.HasPrefix(s, "x") }; slices.DeleteFunc(slices.Clone(c.Trouble), is)`: 1,
+		`g(v.Name) }; func g(s string) { strings.HasPrefix(s, "www")`:                                                    0,
+		`strings.TrimSuffix(p.Effect, ".")`:                                                                              0,
+		`strings.ReplaceAll(err.Error(), "\n", "; ")`:                                                                    0,
+		`strings.Contains(p.Name, "www")`:                                                                                0,
+		`strings.Join(s.Notes, ", ")`:                                                                                    0,
 	} {
 		parsed, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() {"+body+"}", parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := len(searchesIn(file{ast: parsed})); got != want {
+		if got := len(searchesIn([]file{{ast: parsed}})); got != want {
 			t.Errorf("%s: found %d searches, want %d", body, got, want)
 		}
 	}
@@ -168,7 +197,7 @@ func TestSearchesAreFound(t *testing.T) {
 
 var (
 	// sentenceNames are the fields and methods that have sentences.
-	sentenceNames = []string{"Error", "Text", "Reason", "Why", "Cause", "Effect", "Notes"}
+	sentenceNames = []string{"Error", "Text", "Reason", "Why", "Cause", "Effect", "Notes", "Trouble", "reason"}
 
 	stringSearch = regexp.MustCompile(`^(Contains|Count|Cut|Has|Index|LastIndex|Replace|Split|TrimPrefix|TrimSuffix)`)
 	// methodSearch matches the methods of a regexp.Regexp and of a strings.Replacer.
@@ -177,13 +206,31 @@ var (
 
 // search is a call that searches a sentence.
 type search struct {
-	function string
-	at       token.Pos
+	file, function string
+	at             token.Pos
 }
 
-// searchesIn returns the searches in a file. It has no types, so it goes by names. It follows a sentence through the
-// variables of one function, but not into another function.
-func searchesIn(f file) (found []search) {
+// parameter is a parameter of a function, such as {"rota.IsClosed", 1}.
+type parameter struct {
+	function string
+	position int
+}
+
+// searchesIn returns the searches in the files. It has no types, so it goes by names. It follows a sentence through
+// variables and into the parameters of functions. It does not enter internal/util, whose functions take any text.
+func searchesIn(files []file) (found []search) {
+	parameters := map[parameter]bool{}
+	for known := -1; known < len(parameters); { // A new parameter may pass its sentence on.
+		known, found = len(parameters), nil
+		for _, f := range files {
+			found = append(found, searchesInFile(f, parameters)...)
+		}
+	}
+	return found
+}
+
+// searchesInFile also adds the parameters to which the file passes a sentence.
+func searchesInFile(f file, parameters map[parameter]bool) (found []search) {
 	const syntax = "internal/config/syntax"
 	hasSyntaxTrees := within(f.dir, []string{"internal/config"}) || slices.Contains(f.imports(), module+"/"+syntax)
 	for _, decl := range f.ast.Decls {
@@ -191,11 +238,15 @@ func searchesIn(f file) (found []search) {
 		if !ok {
 			continue
 		}
-		s := sentences{variables: map[string]bool{}, textIsSyntax: hasSyntaxTrees}
+		s := sentences{pkg: f.ast.Name.Name, variables: map[string]bool{}, parameters: parameters, textIsSyntax: hasSyntaxTrees}
+		if !within(f.dir, []string{"internal/util"}) {
+			s.enter(s.pkg+"."+function.Name.Name, function.Type)
+		}
+		s.local = s.pkg + "." + function.Name.Name + "."
 		ast.Inspect(function, func(n ast.Node) bool {
 			s.follow(n)
 			if call, ok := n.(*ast.CallExpr); ok && s.isSearchedBy(call) {
-				found = append(found, search{function.Name.Name, call.Pos()})
+				found = append(found, search{f.name, function.Name.Name, call.Pos()})
 			}
 			return true
 		})
@@ -205,11 +256,38 @@ func searchesIn(f file) (found []search) {
 
 // sentences knows which expressions of a function are sentences.
 type sentences struct {
+	pkg, local   string // local begins the names of the function's closures
 	variables    map[string]bool
+	parameters   map[parameter]bool
 	textIsSyntax bool // a field Text has what the user has written into a configuration
 }
 
-// follow notes the variables to which a node gives a sentence.
+// enter notes the parameters of a function that get a sentence.
+func (s sentences) enter(function string, signature *ast.FuncType) {
+	position := 0
+	for _, field := range signature.Params.List {
+		for _, name := range field.Names {
+			if s.parameters[parameter{function, position}] {
+				s.variables[name.Name] = true
+			}
+			position++
+		}
+	}
+}
+
+// pass notes that a call gives a sentence to a function or to a closure.
+func (s sentences) pass(function ast.Expr, position int) {
+	switch function := function.(type) {
+	case *ast.Ident:
+		s.parameters[parameter{s.pkg + "." + function.Name, position}] = true
+		s.parameters[parameter{s.local + function.Name, position}] = true
+	case *ast.SelectorExpr: // a function of another package, or a method of this one
+		s.parameters[parameter{types.ExprString(function), position}] = true
+		s.parameters[parameter{s.pkg + "." + function.Sel.Name, position}] = true
+	}
+}
+
+// follow notes the variables and parameters to which a node gives a sentence.
 func (s sentences) follow(n ast.Node) {
 	note := func(to, from ast.Expr) {
 		if name, ok := to.(*ast.Ident); ok && s.has(from) {
@@ -220,13 +298,22 @@ func (s sentences) follow(n ast.Node) {
 	case *ast.AssignStmt:
 		for i, value := range n.Rhs {
 			note(n.Lhs[i], value)
+			if closure, ok := value.(*ast.FuncLit); ok {
+				s.enter(s.local+types.ExprString(n.Lhs[i]), closure.Type)
+			}
 		}
 	case *ast.RangeStmt:
 		note(n.Value, n.X)
-	case *ast.CallExpr: // such as slices.ContainsFunc
-		if len(n.Args) != 2 {
+	case *ast.CallExpr:
+		for i, argument := range n.Args {
+			if s.has(argument) {
+				s.pass(n.Fun, i)
+			}
+		}
+		if len(n.Args) != 2 || !s.has(n.Args[0]) {
 			return
 		}
+		s.pass(n.Args[1], 0) // such as slices.ContainsFunc
 		if each, ok := n.Args[1].(*ast.FuncLit); ok && len(each.Type.Params.List) == 1 {
 			for _, name := range each.Type.Params.List[0].Names {
 				note(name, n.Args[0])
@@ -250,7 +337,7 @@ func (s sentences) has(e ast.Expr) bool {
 		return s.has(e.X)
 	case *ast.CallExpr:
 		owner, _ := calledName(e)
-		passesTextOn := slices.Contains([]string{"strings", "cmp", "fmt", "text"}, owner)
+		passesTextOn := slices.Contains([]string{"strings", "cmp", "fmt", "text", "slices"}, owner)
 		return s.has(e.Fun) || passesTextOn && slices.ContainsFunc(e.Args, s.has)
 	}
 	return false

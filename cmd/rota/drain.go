@@ -200,7 +200,11 @@ func writeNothingToEnd(b *strings.Builder, match string, endpoints []status.Endp
 		fmt.Fprintf(b, "%s has no override, so there is nothing to end: its checks decide\n", match)
 		return
 	}
-	eachEndpoint(draining, await.EndpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
+	aliases := api.AliasNames{}
+	for _, e := range draining {
+		aliases[e.Endpoint] = e.AddressText()
+	}
+	eachEndpoint(aliases, draining, await.EndpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
 	b.WriteString("This command only cancels overrides. Remove the cause shown above where it was set.\n")
 }
 
@@ -245,7 +249,7 @@ func writeStillOut(b *strings.Builder, reply api.OverrideReply, after map[rota.E
 		default:
 			continue
 		}
-		addresses, causes = append(addresses, id.Address.String()), append(causes, cause)
+		addresses, causes = append(addresses, reply.Aliases.Text(id.Address)), append(causes, cause)
 	}
 	if len(addresses) == 0 {
 		return

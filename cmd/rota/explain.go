@@ -212,7 +212,7 @@ func briefEndpoints(all []explain.EndpointExplanation, cuts status.AnswerCuts, o
 	}, func(c column) bool {
 		return !slices.ContainsFunc(all, func(e endpoint) bool { return c.cell(e) != c.cell(all[0]) })
 	})
-	columns := slices.Concat([]column{{"ENDPOINT", func(e endpoint) string { return rota.AddressText(e.Address, e.Name) }}}, settings, []column{
+	columns := slices.Concat([]column{{"ENDPOINT", func(e endpoint) string { return e.AddressText() }}}, settings, []column{
 		{"SELECTED", func(e endpoint) string { return view.AnsweredText(e.InAnswer && !cuts.Omits(e.Address.String())) }},
 		{"WHY", func(e endpoint) string { return humanize.CheckText(cmp.Or(e.Brief, e.Why)) }},
 	})
@@ -273,8 +273,8 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 			place = "NOT " + place
 		}
 		line("")
-		line("%s  %s", rota.AddressText(e.Address, e.Name), place)
-		if e.Address == rota.Placeholder(e.Name) {
+		line("%s  %s", e.AddressText(), place)
+		if e.Placeholder {
 			line("  address   none is needed; %s is only a placeholder", e.Address)
 		} else if e.Name != "" {
 			line("  address   of %s", e.Name.Short())

@@ -350,9 +350,9 @@ func resources() []resource {
 			}, func(x state.Instructed) string { return fmt.Sprint(x.Index) }).narrowed("REASON", "EVENT", "AGE"),
 		listOf("overrides", "/api/v1/overrides", 6,
 			[]string{"ENDPOINT", "ACTION", "AUTHOR", "SET", "EXPIRES", "REASON"},
-			func(o rota.Override, now time.Time) []string {
-				return []string{o.Endpoint.String(), humanize.Emphasized(string(o.Action)), o.Author, view.Age(o.Set, now), "in " + humanize.Span(o.Expires.Sub(now)), o.Reason}
-			}, func(o rota.Override) string { return o.Endpoint.String() }).narrowed("REASON", "SET"),
+			func(o api.ListedOverride, now time.Time) []string {
+				return []string{o.EndpointText(), humanize.Emphasized(string(o.Action)), o.Author, view.Age(o.Set, now), "in " + humanize.Span(o.Expires.Sub(now)), o.Reason}
+			}, func(o api.ListedOverride) string { return o.Endpoint.String() }).narrowed("REASON", "SET"),
 		listOf("maintenance", "/api/v1/maintenance", 0,
 			[]string{"MATCH", "STATE", "FROM", "UNTIL", "EVERY", "ACTION", "ENDPOINTS", "NOT TAKEN OUT", "REASON"},
 			func(m status.MaintenanceView, _ time.Time) []string {

@@ -127,12 +127,14 @@ func showOverrideForecast(ctx context.Context, ui *console, g *globals, f format
 const maxAnswers = 10
 
 // eachEndpoint calls write with each endpoint and what is said of it. If the same is said of an address in many services, it calls write once for them.
-func eachEndpoint[T any](list []T, endpoint func(T) rota.EndpointID, text func(T) string, write func(who, text string)) {
+func eachEndpoint[T any](
+	aliases api.AliasNames, list []T, endpoint func(T) rota.EndpointID, text func(T) string, write func(who, text string),
+) {
 	type key struct{ address, text string }
 	var order []key
 	of := map[key][]rota.EndpointID{}
 	for _, x := range list {
-		k := key{endpoint(x).Address.String(), text(x)}
+		k := key{aliases.Text(endpoint(x).Address), text(x)}
 		if of[k] == nil {
 			order = append(order, k)
 		}
@@ -144,7 +146,7 @@ func eachEndpoint[T any](list []T, endpoint func(T) rota.EndpointID, text func(T
 			continue
 		}
 		for _, id := range of[k] {
-			write(id.String(), k.text)
+			write(id.Service.Short()+"/"+k.address, k.text)
 		}
 	}
 }
@@ -162,13 +164,13 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 	if dryRun {
 		b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
 	}
-	eachEndpoint(reply.Set, func(o rota.Override) rota.EndpointID { return o.Endpoint },
+	eachEndpoint(reply.Aliases, reply.Set, func(o rota.Override) rota.EndpointID { return o.Endpoint },
 		func(o rota.Override) string {
 			return humanize.Emphasized(string(o.Action)) + " until " + view.ExpiryText(o)
 		},
 		func(who, text string) { fmt.Fprintf(b, "%s is %s\n", who, text) })
 	describe := func(list []rota.Override, format string) {
-		eachEndpoint(list, func(o rota.Override) rota.EndpointID { return o.Endpoint }, func(o rota.Override) string {
+		eachEndpoint(reply.Aliases, list, func(o rota.Override) rota.EndpointID { return o.Endpoint }, func(o rota.Override) string {
 			return fmt.Sprintf("%s by %s until %s: %s", humanize.Emphasized(string(o.Action)), o.Author, view.ExpiryText(o), o.Reason)
 		}, func(who, text string) { fmt.Fprintf(b, format, who, text) })
 	}
@@ -178,11 +180,11 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 	free := slices.DeleteFunc(slices.Clone(reply.Lifted), func(id rota.EndpointID) bool {
 		return slices.ContainsFunc(reply.Standing, func(o rota.Override) bool { return o.Endpoint == id })
 	})
-	eachEndpoint(free, func(id rota.EndpointID) rota.EndpointID { return id }, func(id rota.EndpointID) string {
+	eachEndpoint(reply.Aliases, free, func(id rota.EndpointID) rota.EndpointID { return id }, func(id rota.EndpointID) string {
 		return "has no override any more" + cmp.Or(drainingText(after[id]), ": its checks decide again")
 	},
 		func(who, text string) { fmt.Fprintf(b, "%s %s\n", who, text) })
-	eachEndpoint(reply.Standing, func(o rota.Override) rota.EndpointID { return o.Endpoint }, func(o rota.Override) string {
+	eachEndpoint(reply.Aliases, reply.Standing, func(o rota.Override) rota.EndpointID { return o.Endpoint }, func(o rota.Override) string {
 		return fmt.Sprintf("%s until %s, also by %s: %s", humanize.Emphasized(string(o.Action)), view.ExpiryText(o), o.Author, o.Reason)
 	}, func(who, text string) { fmt.Fprintf(b, "%s is %s\n", who, text) })
 	for i, s := range reply.Answers {
@@ -195,7 +197,7 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 	for i, rest := 0, reply.StillAnswered; i < len(rest); {
 		service, addrs := rest[i].Service, []string{}
 		for ; i < len(rest) && rest[i].Service == service; i++ {
-			addrs = append(addrs, rest[i].Address.String())
+			addrs = append(addrs, reply.Aliases.Text(rest[i].Address))
 		}
 		fmt.Fprintf(b, "STILL ANSWERED: %s (no other endpoint can serve %s; with on_all_down: none the name would be empty)\n", humanize.Few(addrs, " "), service.Short())
 	}

@@ -113,14 +113,14 @@ func (r *statusRequest) showAll(ctx context.Context) error {
 	return cmp.Or(err, exitIf(r.detailed && o.Bad(), exitcode.Found))
 }
 
-// showGlance shows the status for people. It shows nothing if a script may read the output, or if the node is too old.
+// showGlance shows the status for people. It shows nothing if a script may read the output.
 func (r *statusRequest) showGlance(ctx context.Context) (shown bool, err error) {
 	ui := r.ui
 	if !ui.terminal || r.format != formatTable {
 		return false, nil
 	}
 	glance, err := view.ReadGlance(ctx, r.client)
-	if err != nil || glance == nil {
+	if err != nil {
 		return false, duringOutage(err)
 	}
 	r.warnUnless(glance.Digest.ProtectsAll)

@@ -39,14 +39,14 @@ type screen struct {
 // topState is what `rota top` reads from the node.
 type topState struct {
 	*view.Selection
-	digest *status.Digest // nil: only some services are selected, or the node is too old
+	digest *status.Digest // nil: only some services are selected
 }
 
 func readTopState(ctx context.Context, cl *client.Client, match string) (s topState, err error) {
 	if s.Selection, err = view.ReadSelection(ctx, cl, match); err != nil || match != "" {
 		return s, err
 	}
-	s.digest, err = client.Optional[status.Digest](ctx, cl, "/api/v1/digest", nil)
+	err = cl.Get(ctx, "/api/v1/digest", nil, &s.digest)
 	return s, err
 }
 
@@ -190,7 +190,7 @@ func (s *screen) linesForScripts(now time.Time) []string {
 
 	endpoints := &view.Table{Head: []string{"ENDPOINT", "STATUS", "LATENCY", "SINCE", "SERVICE", "WHY"}}
 	for _, e := range slices.SortedStableFunc(slices.Values(s.state.Endpoints), worstEndpointFirst) {
-		endpoints.Add(e.Endpoint.String(), view.EndpointStatusText(&e), view.LatencyText(&e), view.Age(e.Since, now), e.Service, e.Why)
+		endpoints.Add(e.AddressText(), view.EndpointStatusText(&e), view.LatencyText(&e), view.Age(e.Since, now), e.Service, e.Why)
 	}
 	out := []string{view.RememberedText(s.state.Problems) + view.TotalsText(s.state.Services)}
 	for _, part := range [][]string{problems, services.Lines(), endpoints.Lines()} {

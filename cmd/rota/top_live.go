@@ -52,7 +52,7 @@ func (s *screen) lines(window view.Screen, now time.Time) []string {
 	return clip(slices.Concat(out, problemRows, serverRows, nameRows), window)
 }
 
-// headline returns the headline of `rota status`. Some of the services, or an older node, have only their totals.
+// headline returns the headline of `rota status`. A selection of services has only its totals.
 func (s *screen) headline() string {
 	switch {
 	case s.failure != nil:
@@ -176,7 +176,7 @@ func serverLines(servers []server, withReasons bool, window view.Screen, now tim
 			names = fmt.Sprintf("%d names", x.names)
 		}
 		why := text.Clean(humanize.CheckText(cmp.Or(e.Brief, e.Why)))
-		t.Add(e.Endpoint.String(), view.EndpointStatusText(e), view.LatencyText(e), view.Age(e.Since, now), names, why)
+		t.Add(e.AddressText(), view.EndpointStatusText(e), view.LatencyText(e), view.Age(e.Since, now), names, why)
 	}
 	return fittedLines(window, t.Lines()...)
 }

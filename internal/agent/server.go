@@ -17,7 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// ServerOptions configure a Server. All fields are required except Nodes, ReportFormat, TrustVersion, OnTrustVersion and Log.
+// ServerOptions configure a Server. All fields are required except Nodes, TrustVersion, OnTrustVersion and Log.
 type ServerOptions struct {
 	// Identify returns the name in the verified client certificate, or why this client may not report.
 	Identify func(r *http.Request) (name string, err error)
@@ -28,9 +28,8 @@ type ServerOptions struct {
 	// Report handles an agent's packed report, or returns why not; see RefusalOf. site comes from the agent and may be
 	// empty; from is its address. Report may keep body.
 	Report         func(ctx context.Context, name, site, from string, body []byte) error
-	ReportFormat   func() reportwire.Format   // returns the newest format that Report reads; nil: the first one
 	TrustVersion   func() string              // returns an id of the trusted certificates; empty: they were never changed; may be nil
-	OnTrustVersion func(name, version string) // called at each request with the TrustVersion of the agent; empty for old agents; may be nil
+	OnTrustVersion func(name, version string) // called at each request with the TrustVersion of the agent; may be nil
 	Log            *slog.Logger               // nil: nothing is logged
 }
 
@@ -65,9 +64,6 @@ func NewServer(o ServerOptions) (*Server, error) {
 	}
 	if o.Nodes == nil {
 		o.Nodes = func() []string { return nil }
-	}
-	if o.ReportFormat == nil {
-		o.ReportFormat = func() reportwire.Format { return reportwire.Plain }
 	}
 	if o.TrustVersion == nil {
 		o.TrustVersion = func() string { return "" }
@@ -200,7 +196,7 @@ func (s *Server) targets(w http.ResponseWriter, r *http.Request, name string) *R
 		}
 		nodes := s.o.Nodes()
 		head, err := json.Marshal(targetsResponse{
-			Fingerprint: t.fingerprint, LazyFingerprint: t.lazyFingerprint, Leader: lead, TrustVersion: nodeTrust, ReportFormat: s.o.ReportFormat(),
+			Fingerprint: t.fingerprint, LazyFingerprint: t.lazyFingerprint, Leader: lead, TrustVersion: nodeTrust, ReportFormat: reportwire.Compact,
 			Nodes: nodes[:min(len(nodes), maxNodes)],
 		})
 		if err != nil {

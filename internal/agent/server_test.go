@@ -35,7 +35,6 @@ type serverTest struct {
 	targets  []rota.Target
 	lead     string
 	nodes    []string
-	format   reportwire.Format
 	changed  chan struct{}
 	fail     error
 	unpacker reportwire.Unpacker
@@ -55,11 +54,10 @@ func newServerTest(t *testing.T, targets []rota.Target) *serverTest {
 			}
 			return c.Subject.CommonName, errors.New("this is not an agent's certificate")
 		},
-		Targets:      func() []rota.Target { h.mu.Lock(); defer h.mu.Unlock(); return h.targets },
-		Leader:       func() string { h.mu.Lock(); defer h.mu.Unlock(); return h.lead },
-		Nodes:        func() []string { h.mu.Lock(); defer h.mu.Unlock(); return h.nodes },
-		ReportFormat: func() reportwire.Format { h.mu.Lock(); defer h.mu.Unlock(); return h.format },
-		Changed:      func() <-chan struct{} { h.mu.Lock(); defer h.mu.Unlock(); return h.changed },
+		Targets: func() []rota.Target { h.mu.Lock(); defer h.mu.Unlock(); return h.targets },
+		Leader:  func() string { h.mu.Lock(); defer h.mu.Unlock(); return h.lead },
+		Nodes:   func() []string { h.mu.Lock(); defer h.mu.Unlock(); return h.nodes },
+		Changed: func() <-chan struct{} { h.mu.Lock(); defer h.mu.Unlock(); return h.changed },
 		Report: func(_ context.Context, name, site, from string, body []byte) error {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -119,9 +117,7 @@ func reportOf(name string, seq uint64, s string, ts ...rota.Target) *rota.Report
 	return r
 }
 
-// An agent sends compact reports only while the node says that all nodes read them.
-func TestAgentUsesReportFormatOfNode(t *testing.T) {
-	testhelp.NoRace(t) // on a busy machine, the server would not encode so many targets within the timeout of a request
+func TestAgentSendsCompactReports(t *testing.T) {
 	var targets []rota.Target
 	for i := range 25_000 {
 		targets = append(targets, target(rota.KindTCP, fmt.Sprintf("10.0.%d.%d:80", i>>8, i&255)))
@@ -130,20 +126,14 @@ func TestAgentUsesReportFormatOfNode(t *testing.T) {
 	h.run(t)
 	up := &HTTPUpstream{Client: client(t, h.ca, h.ca.issue(t, "edge", time.Hour, "agent.edge")), Base: h.url}
 	table, allDown := reportwire.TableOf(h.targets), reportOf("edge", 1, strings.Repeat("-", len(targets)), targets...)
-	for _, format := range []reportwire.Format{0, reportwire.Compact, reportwire.Plain} {
-		h.change(func() { h.format = format })
-		if _, err := up.Targets(t.Context(), TargetList{Fingerprint: table.Fingerprint().String()}); err != nil {
-			t.Fatal(err)
-		}
-		if err := up.Report(t.Context(), table, allDown); err != nil {
-			t.Fatal(err)
-		}
-		h.change(func() {
-			if compact := h.lastSize <= 64<<10; compact != (format == reportwire.Compact) {
-				t.Errorf("%d bytes for a node that reads format %d", h.lastSize, format)
-			}
-		})
+	if err := up.Report(t.Context(), table, allDown); err != nil {
+		t.Fatal(err)
 	}
+	h.change(func() {
+		if h.lastSize > 64<<10 {
+			t.Errorf("the report has %d bytes", h.lastSize)
+		}
+	})
 }
 
 func TestServerAndUpstream(t *testing.T) {
@@ -268,7 +258,7 @@ func TestServerRefuses(t *testing.T) {
 	h.run(t)
 	edge := client(t, h.ca, h.ca.issue(t, "edge", time.Hour, "agent.edge"))
 	other := newAuthority(t, "other")
-	good := string(reportwire.TableOf(h.targets).Pack(reportOf("edge", 1, "+-", one, two), reportwire.Compact))
+	good := string(reportwire.TableOf(h.targets).Pack(reportOf("edge", 1, "+-", one, two)))
 	for _, c := range []struct {
 		what         string
 		client       *http.Client

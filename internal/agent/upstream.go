@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -30,7 +29,7 @@ type targetsResponse struct {
 	LazyFingerprint string            `json:"pace,omitempty"` // of the lazy targets
 	Leader          string            `json:"lead"`
 	TrustVersion    string            `json:"trust,omitempty"`         // an id of the certificates that the node trusts
-	ReportFormat    reportwire.Format `json:"report_format,omitempty"` // the newest that all nodes read
+	ReportFormat    reportwire.Format `json:"report_format,omitempty"` // without it, an agent of a33e1a64 sends no compact reports
 	Nodes           []string          `json:"nodes,omitempty"`
 	Targets         []rota.Target     `json:"targets,omitempty"`
 }
@@ -47,8 +46,6 @@ type HTTPUpstream struct {
 	// called to get the node's certificates. Both or none must be set.
 	TrustVersion func() string
 	UpdateTrust  func(ctx context.Context, base string)
-
-	reportFormat atomic.Int64 // from the last answer to Targets, unless a report was unreadable since then
 }
 
 func (u *HTTPUpstream) String() string { return u.Base }
@@ -89,7 +86,6 @@ func (u *HTTPUpstream) Targets(ctx context.Context, known TargetList) (TargetLis
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxTable)).Decode(&b); err != nil {
 		return TargetList{}, fmt.Errorf("targets of %s: %w", u.Base, err)
 	}
-	u.reportFormat.Store(int64(b.ReportFormat))
 	if len(b.Nodes) > 0 && u.OnNodes != nil {
 		u.OnNodes(b.Nodes[:min(len(b.Nodes), maxNodes)])
 	}
@@ -124,5 +120,5 @@ func (u *HTTPUpstream) Report(ctx context.Context, t *reportwire.Table, r *rota.
 	if u.Site != "" {
 		h.Set(SiteHeader, u.Site)
 	}
-	return PostReport(ctx, u.Client, u.Base, h, t.Pack(r, reportwire.Format(u.reportFormat.Load())))
+	return PostReport(ctx, u.Client, u.Base, h, t.Pack(r))
 }

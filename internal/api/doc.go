@@ -17,7 +17,7 @@
 //   - What all operations share: input.go, match.go, unicode.go, output.go, errors.go
 //   - Reader, which answers from memory: reader*.go, history.go, availability.go, incidents.go
 //   - Writer, which appends events: writer.go; orders with --here: withoutleader.go
-//   - Orders: overrides.go, reboot.go, failover.go, failback.go, shift.go, freeze.go, instructions.go
+//   - Orders: overrides.go, aliasnames.go, reboot.go, failover.go, failback.go, shift.go, freeze.go, instructions.go
 //   - Changes of the configuration: reload.go, definitions.go; how far a change has come: progress.go
 //   - Hosts, which register and report their health: hosts_*.go
 //   - Members, tokens, the CA and backups: cluster*.go

@@ -140,9 +140,12 @@ var (
 
 // writesItself reports whether a type has its own JSON form, as times and addresses have.
 func writesItself(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
 	switch t {
-	case reflect.TypeFor[state.Published](), reflect.TypeFor[*state.Published](), reflect.TypeFor[state.Leftover](), reflect.TypeFor[*state.Leftover]():
-		return false // they write their fields, only with another name for one type of records
+	case checkType, reflect.TypeFor[state.Published](), reflect.TypeFor[state.Leftover]():
+		return false // They write their fields, only some of them in a stored spelling.
 	}
 	p := reflect.PointerTo(t)
 	return t.Implements(marshaler) || t.Implements(textMarshaler) || t.Kind() != reflect.Interface && (p.Implements(marshaler) || p.Implements(textMarshaler))

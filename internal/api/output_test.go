@@ -171,3 +171,14 @@ func TestListIsWrittenLikeOtherValues(t *testing.T) {
 		}
 	}
 }
+
+// A check has its own JSON form, which must not keep ForOutput from hiding its secrets.
+func TestOutputHidesTheSecretsOfChecks(t *testing.T) {
+	check := rota.Check{Kind: rota.KindExec, Command: []string{"/bin/check", "secret"}, Send: "secret"}
+	for _, v := range []any{check, &check, []rota.Use{{Check: &check}}} {
+		text, err := json.Marshal(ForOutput(v))
+		if err != nil || bytes.Contains(text, []byte("secret")) || !bytes.Contains(text, []byte("/bin/check")) {
+			t.Errorf("%T is written as %s; error: %v", v, text, err)
+		}
+	}
+}

@@ -53,6 +53,8 @@ type OverrideReply struct {
 
 	Consequences []explain.Consequence `json:"consequences,omitempty" doc:"What stays after the override has ended."`
 
+	Aliases AliasNames `json:"aliases,omitempty" doc:"The names of the endpoints whose addresses are only placeholders."`
+
 	Local *LocalOrder `json:"local,omitempty" doc:"Present if the order counts only on this node. Then there is no event."`
 }
 
@@ -136,12 +138,12 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e state.Event
 	for i, o := range overrides {
 		ids[i] = o.Endpoint
 	}
-	consequences := consequencesOf(v, e)
+	consequences, aliases := consequencesOf(v, e), aliasNames(v.State, ids)
 	reply := func(after *status.View, event uint64) *OverrideReply {
 		standing := slices.DeleteFunc(standingOverrides(after.State, after.Now, ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
 		standing = append(standing, configuredOverrides(after.State, ids)...)
 		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.State, v.Now, e), Standing: standing, Answers: servicesOf(after, ids)}
-		out.Consequences = consequences
+		out.Consequences, out.Aliases = consequences, aliases
 		if action != rota.ActionForceUp {
 			out.StillAnswered = stillServing(after.State, ids)
 		}
@@ -164,7 +166,7 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e state.Event
 	}
 	after := s.view()
 	if after.State.Index() < e.Index && !slices.ContainsFunc(after.State.OverridesOf(ids[0]), overrides[0].SameOrder) { // this node does not have the event yet, so it does not know the new answers
-		return &OverrideReply{Event: e.Index, Set: overrides, Answers: []status.ServiceView{}, Consequences: consequences}, nil
+		return &OverrideReply{Event: e.Index, Set: overrides, Answers: []status.ServiceView{}, Consequences: consequences, Aliases: aliases}, nil
 	}
 	out := reply(after, e.Index)
 	out.Local = local
@@ -452,6 +454,7 @@ func (s *Writer) lift(ctx context.Context, v *status.View, e state.Event, ids []
 		return nil, appendProblem(err)
 	}
 	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.State, after.Now, ids, ""), Answers: servicesOf(after, ids)}
+	out.Aliases = aliasNames(after.State, ids)
 	out.Standing = append(out.Standing, configuredOverrides(after.State, ids)...)
 	out.Consequences = consequences
 	for _, id := range ids {

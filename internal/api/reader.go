@@ -192,9 +192,14 @@ func (s *Reader) FreezeState(context.Context, *noInput) (*status.FreezeView, err
 }
 
 // Overrides returns the overrides that are in effect.
-func (s *Reader) Overrides(ctx context.Context, _ *noInput) (*List[rota.Override], error) {
+func (s *Reader) Overrides(ctx context.Context, _ *noInput) (*List[ListedOverride], error) {
 	v, names := s.View(), auth.CallerOf(ctx).Names
-	out := slices.DeleteFunc(v.State.Overrides(), func(o rota.Override) bool { return !v.State.IsActive(&o, v.Now) || !names.Allows(o.Endpoint.Service) })
+	var out []ListedOverride
+	for _, o := range v.State.Overrides() {
+		if v.State.IsActive(&o, v.Now) && names.Allows(o.Endpoint.Service) {
+			out = append(out, ListedOverride{o, v.State.PlaceholderName(o.Endpoint)})
+		}
+	}
 	return list(v.State, out), nil
 }
 

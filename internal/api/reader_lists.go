@@ -83,7 +83,7 @@ func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[sta
 
 type endpointsInput struct {
 	PageInput
-	Reboot bool `query:"reboot" doc:"List what a drain with reboot would match: a token that is limited to some names may then match an address or a label. Older nodes refuse this parameter."`
+	Reboot bool `query:"reboot" doc:"List what a drain with reboot would match: a token that is limited to some names may then match an address or a label."`
 }
 
 // listEndpoints returns all endpoints of a service on the same page, so a page may have some more than the limit.

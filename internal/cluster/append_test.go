@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -126,7 +125,7 @@ func TestP21_AllDecisionsUseOneClock(t *testing.T) {
 						for _, x := range n.State().Targets() {
 							r.Opinions = append(r.Opinions, &rota.Opinion{Target: x.ID, Status: status})
 						}
-						if err := in.Receive(v.Name, "", 0, n.Table().Pack(r, reportwire.Compact)); err != nil {
+						if err := in.Receive(v.Name, "", 0, n.Table().Pack(r)); err != nil {
 							t.Error(err)
 						}
 					}

@@ -158,7 +158,7 @@ func BenchmarkReports(b *testing.B) {
 			in := NewInbox(n, nil)
 			seq := uint64(0)
 			pack := func(v string) []byte {
-				return table.Pack(&rota.Report{Vantage: v, Incarnation: 1, Seq: seq, Sent: time.Now(), Opinions: rounds[seq%2], Times: times}, reportwire.Compact)
+				return table.Pack(&rota.Report{Vantage: v, Incarnation: 1, Seq: seq, Sent: time.Now(), Opinions: rounds[seq%2], Times: times})
 			}
 			packs := make([][]byte, len(vantages))
 			next := func() {

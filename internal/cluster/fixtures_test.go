@@ -117,7 +117,7 @@ func wantEqual(t testing.TB, want, got *state.State) {
 	if reflect.DeepEqual(want.Snapshot(), got.Snapshot()) { // stricter than cmp.Diff, and much faster
 		return
 	}
-	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(selection.Selection{}),
+	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(selection.Selection{}, selection.Candidate{}),
 		cmpopts.EquateComparable(netip.Addr{}, (*selection.Selection)(nil))); d != "" {
 		t.Fatalf("the state differs (-want +got):\n%s", d)
 	}

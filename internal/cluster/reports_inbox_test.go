@@ -64,7 +64,7 @@ func (v *vantage) pack() []byte {
 			r.Opinions = append(r.Opinions, o)
 		}
 	}
-	return v.table.Pack(r, reportwire.Compact)
+	return v.table.Pack(r)
 }
 
 func (v *vantage) send() error { return v.in.Receive(v.name, "192.0.2.7:1", 0, v.pack()) }
@@ -639,7 +639,7 @@ func TestUnchangedAndOffset(t *testing.T) {
 		v[0].hold(rota.Down, 0)
 		v[0].must()
 		r := &rota.Report{Vantage: "a", Incarnation: 100, Seq: 99, Sent: time.Now().Add(-time.Hour)}
-		if err := in.Receive("a", "192.0.2.1:5", 0, v[0].table.Pack(r, reportwire.Compact)); err != nil {
+		if err := in.Receive("a", "192.0.2.1:5", 0, v[0].table.Pack(r)); err != nil {
 			b.Fatal(err)
 		}
 		st, _ := in.Stats()

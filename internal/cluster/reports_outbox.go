@@ -23,7 +23,6 @@ type Outbox struct {
 	Vantage string                                    // name of the vantage
 	Report  func() *rota.Report                       // returns the current report; the Outbox sets its vantage and number
 	Table   func() *reportwire.Table                  // returns the targets of the vantage
-	Format  func() reportwire.Format                  // returns the newest format that the leader reads
 	Leader  func() string                             // returns the leader; empty: none is known, and nothing is sent. nil: Send finds the leader
 	Send    func(ctx context.Context, b []byte) error // sends a packed report to the leader
 	Local   func() *Inbox                             // returns the inbox of the leader if it is in this process; then a report needs neither packing nor a table. nil: it never is
@@ -189,7 +188,7 @@ func (o *Outbox) send(ctx context.Context, s delivery, r *rota.Report) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	b, done := s.table.Pack(r, o.Format()), make(chan error, 1)
+	b, done := s.table.Pack(r), make(chan error, 1)
 	go func() { done <- o.Send(ctx, b) }() // ends soon after ctx; send waits for it
 	for {
 		changed := changedChannel(o.LeaderChanged)

@@ -141,7 +141,6 @@ func (p *testOutbox) box(log func(string)) *Outbox {
 		Vantage: "a",
 		Report:  func() *rota.Report { v, _ := p.report.load(); return v },
 		Table:   func() *reportwire.Table { v, _ := p.table.load(); return v },
-		Format:  func() reportwire.Format { return reportwire.Compact },
 		Leader:  func() string { v, _ := p.leader.load(); return v },
 		Send: func(ctx context.Context, b []byte) error {
 			e, err := reportwire.ReadHeader(b)
@@ -310,27 +309,4 @@ func mustRead(b *judgeTest, t *reportwire.Table, packed []byte) *rota.Report {
 		b.Fatal(err)
 	}
 	return r
-}
-
-// The reports on a large table are compact only if the leader reads that format.
-func TestOutboxUsesFormatOfLeader(t *testing.T) {
-	var ids []rota.TargetID
-	for i := range 30_000 {
-		ids = append(ids, rota.TargetID(fmt.Sprint(i)))
-	}
-	table, r := reportwire.NewTable(ids), &rota.Report{Vantage: "a", Seq: 1}
-	for _, format := range []reportwire.Format{reportwire.Plain, reportwire.Compact} {
-		o := &Outbox{
-			Format: func() reportwire.Format { return format },
-			Send: func(_ context.Context, b []byte) error {
-				if string(b) != string(table.Pack(r, format)) {
-					return fmt.Errorf("the report does not have format %d", format)
-				}
-				return nil
-			},
-		}
-		if err := o.send(t.Context(), delivery{table: table, leader: o.leader()}, r); err != nil {
-			t.Error(err)
-		}
-	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
-	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -32,7 +31,6 @@ func (m *testCluster) outbox(n *Node, v *testVantage, inboxes map[string]*Inbox)
 	return &Outbox{
 		Vantage: n.name, Report: v.Report, ReportChanged: v.Changed,
 		Table:  n.Table,
-		Format: func() reportwire.Format { return reportwire.Compact },
 		Leader: func() string { l, _ := n.Leader(); return l.Address }, LeaderChanged: n.LeaderChanged,
 		Send: func(ctx context.Context, b []byte) error {
 			l, _ := n.Leader()

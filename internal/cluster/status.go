@@ -115,7 +115,7 @@ type troubleKind struct {
 // Problems with which a node continues to answer queries.
 var (
 	troubleLog         = troubleKind{rota.TroubleEventLog, "the event log cannot be written, so this node stores no new events"}
-	troubleOrder       = troubleKind{rota.TroubleUndecided, rota.UndecidedPrefix}
+	troubleOrder       = troubleKind{rota.TroubleUndecided, rota.NothingDecided}
 	troubleState       = troubleKind{rota.TroubleStateFile, "the state file cannot be written, so a restart takes longer"}
 	troubleDuplicateID = troubleKind{rota.TroubleDuplicateID, "two nodes have the same id, so one of them is ignored"}
 	troubleMember      = troubleKind{rota.TroubleMemberData, "the cluster has outdated data about this node"}

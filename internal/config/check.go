@@ -68,7 +68,7 @@ func (s *scope) failSilentAgents(uses []rota.Use, written []*syntax.Node) {
 		definition := s.b.defined[textOr(written[i].Get("use"), written[i].Text)].Value
 		if !written[i].Has("on_error") && !definition.Has("on_error") {
 			check := *u.Check
-			check.OnError = rota.Down
+			check.OnError = rota.OnErrorDown
 			uses[i].Check = s.b.shared.Share(check)
 		}
 	}
@@ -274,14 +274,12 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 		}
 		slices.SortFunc(c.Status, func(a, b rota.StatusRange) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
 		c.Status = slices.Compact(c.Status)
-	case c.Kind == rota.KindExec:
-		markPluginCodes(&c, from)
 	case c.Kind == rota.KindNodeExporter:
 		if len(c.Rules) == 0 && !anyBad(from, "rules") {
 			c.Rules = machineRules()
 		}
 		if first(from, "on_error") != nil && mayLeaveOutRules(&c) {
-			c.Expect = rota.ExpectAllRules
+			c.NeedsAllRules = true
 		}
 	}
 	if hasServerName(&c) {
@@ -304,16 +302,9 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 	return u, !portless
 }
 
-// markPluginCodes records that an exec check says `on_error: unknown`, which is not its default.
-func markPluginCodes(c *rota.Check, from []*syntax.Node) {
-	if first(from, "on_error") != nil && c.OnError == rota.Unknown {
-		c.Expect = rota.ExpectPluginCodes
-	}
-}
-
 // mayLeaveOutRules reports whether a check can be up although one of its rules has no number.
 func mayLeaveOutRules(c *rota.Check) bool {
-	return len(c.Rules) > 1 && c.OnError == rota.Unknown && c.Expect != rota.ExpectAllRules
+	return len(c.Rules) > 1 && !c.FailsOnError() && !c.NeedsAllRules
 }
 
 // wantName warns of a check that would ask for the endpoint's address in place of a name. No wildcard certificate and no virtual host fits that.
@@ -429,9 +420,6 @@ func (b *checkBuilder) idle() (checks []rota.Use) {
 		}
 		idle := &scope{input: b.input, b: b, what: fmt.Sprintf("check %q", name)}
 		c := idle.fill(rota.Check{Name: name, Kind: rota.Kind(textOr(def.Get("type"), ""))}, []*syntax.Node{def})
-		if c.Kind == rota.KindExec {
-			markPluginCodes(&c, []*syntax.Node{def})
-		}
 		idle.judge(def, c, []*syntax.Node{def})
 		u := rota.Use{Check: &c}
 		idle.read([]field{checkMonitorKey}, []*syntax.Node{def}, &u)

@@ -350,17 +350,18 @@ var checkKeys = slices.Concat([]field{
 			"if the endpoint has only checks of agents and failback is automatic; otherwise unknown.",
 		shape: word("unknown", "down"), only: []rota.Kind{rota.KindNodeExporter, rota.KindExec, rota.KindAgentCheck},
 		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) {
-			if n.Text == rota.Down.String() {
-				c.OnError = rota.Down
+			written := rota.OnError(n.Text)
+			if written == rota.OnErrorDown || c.Kind == rota.KindExec { // Other kinds have unknown as their default.
+				c.OnError = written
 			}
 		}, func(c *rota.Check) any {
 			if mayLeaveOutRules(c) {
 				return unwritten("unknown, but a rule without a number is left out")
 			}
-			if c.FailsOnError() && c.OnError != rota.Down { // A written key would give the targets other ids.
+			if c.FailsOnError() && c.OnError == rota.OnErrorDefault { // A written key would give the targets other ids.
 				return unwritten(rota.Down.String())
 			}
-			return c.OnError.String()
+			return string(cmp.Or(c.OnError, rota.OnErrorUnknown))
 		}),
 	},
 	monitorErrorKey,

@@ -86,7 +86,7 @@ func TestKindsOfChecks(t *testing.T) {
 
 		"node_exporter://{}":                         exporter,
 		"node_exporter://{}:9101/m?x=1":              withExporter(func(c *rota.Check) { c.Port, c.Path = 9101, "/m?x=1" }),
-		"{type: node_exporter, on_error: unknown}":   withExporter(func(c *rota.Check) { c.Expect = rota.ExpectAllRules }),
+		"{type: node_exporter, on_error: unknown}":   withExporter(func(c *rota.Check) { c.NeedsAllRules = true }),
 		"{type: node_exporter, rules: all}":          exporter,
 		"{type: node_exporter, rules: [cpu, load1]}": withExporter(func(c *rota.Check) { c.Rules = []rule.Rule{all[0], all[1]} }),
 		"{type: node_exporter, rules: [net(eth1), net(eth0), cpu, net(eth0)], max_body: 1000}": withExporter(func(c *rota.Check) {
@@ -94,7 +94,7 @@ func TestKindsOfChecks(t *testing.T) {
 			c.Rules = []rule.Rule{all[0], {Name: "net(eth0)", Want: "< 80%"}, {Name: "net(eth1)", Want: "< 80%"}}
 		}),
 		`{type: node_exporter, on_error: down, ping: false, rules: {cpu: "<75%", load1: "<= cores", 'up_seconds{job="a"}': "> 5"}}`: withExporter(func(c *rota.Check) {
-			c.OnError, c.NoPing = rota.Down, true
+			c.OnError, c.NoPing = rota.OnErrorDown, true
 			c.Rules = []rule.Rule{{Name: "cpu", Want: "< 75%"}, all[1], {Name: `up_seconds{job="a"}`, Want: "> 5"}}
 		}),
 
@@ -120,10 +120,10 @@ func TestKindsOfChecks(t *testing.T) {
 		},
 
 		"{type: exec, command: [/usr/bin/check, -H, '{}', 'a b$c']}": {Kind: rota.KindExec, Command: []string{"/usr/bin/check", "-H", "{}", "a b$c"}},
-		"agent-check://{}:8404":                         {Kind: rota.KindAgentCheck, Port: 8404, OnError: rota.Down},
-		`{type: agent-check, port: 8404, send: "hi\n"}`: {Kind: rota.KindAgentCheck, Port: 8404, Send: "hi\n", OnError: rota.Down},
-		"{type: agent-check, port: 1, on_error: down}":  {Kind: rota.KindAgentCheck, Port: 1, OnError: rota.Down},
-		"{type: exec, command: [a], on_error: down}":    {Kind: rota.KindExec, Command: []string{"a"}, OnError: rota.Down},
+		"agent-check://{}:8404":                         {Kind: rota.KindAgentCheck, Port: 8404, OnError: rota.OnErrorDown},
+		`{type: agent-check, port: 8404, send: "hi\n"}`: {Kind: rota.KindAgentCheck, Port: 8404, Send: "hi\n", OnError: rota.OnErrorDown},
+		"{type: agent-check, port: 1, on_error: down}":  {Kind: rota.KindAgentCheck, Port: 1, OnError: rota.OnErrorDown},
+		"{type: exec, command: [a], on_error: down}":    {Kind: rota.KindExec, Command: []string{"a"}, OnError: rota.OnErrorDown},
 		"{type: agent}":              {Kind: rota.KindAgent, MaxAge: rota.DefaultMaxAge},
 		"{type: agent, max_age: 2m}": {Kind: rota.KindAgent, MaxAge: 2 * time.Minute},
 

@@ -181,7 +181,11 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line string) {
 		r := &requester{t, first.c, first.st}
 		_ = r.try(line) // a refused one adds nothing
-		for a := range r.st.Catalog().Added().All() {
+		for added := range r.st.Catalog().Added().All() {
+			text, err := json.Marshal(added)
+			r.check(err)
+			a := new(state.Added)
+			r.check(json.Unmarshal(text, a))
 			if again, err := r.c.Rebuild(a, r.c.Services.Service(a.Service.Name)); again != a || err != nil {
 				t.Fatalf("built again: %+v, %v, want %+v", again, err, a)
 			}

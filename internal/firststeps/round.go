@@ -34,7 +34,7 @@ func NewRound(st *state.State, results map[rota.TargetID]Result) (*Round, error)
 		if r := results[id]; r.Status != rota.Unknown {
 			found = append(found, rota.Verdict{
 				Target: id, Status: r.Status, Since: st.At(), Need: 1,
-				Unreachable: r.Class.Unreachable(), Closed: rota.IsClosed(r.Class, r.Reason),
+				Unreachable: r.Class.Unreachable(), Closed: rota.IsClosed(r.Class, r.Cause),
 			})
 		}
 	}

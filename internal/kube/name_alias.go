@@ -99,21 +99,21 @@ func withoutAliases(all []rota.Endpoint) []rota.Endpoint {
 	out := slices.Clone(all)
 	for i := range out {
 		if e := &out[i]; e.Alias {
-			e.Alias, e.Monitor, e.Checks = false, netip.Addr{}, nil
+			e.Alias, e.FollowsTarget, e.Monitor = false, false, netip.Addr{}
+			e.Checks, e.ConditionsOf = nil, ""
 		}
 	}
 	return out
 }
 
-// makeAlias turns a service with one target into a CNAME. An alias with a monitor is not looked up, and without checks
-// the monitor is not probed. Earlier releases treat such an endpoint in the same way.
+// makeAlias turns a service with one target into a CNAME.
 func (t *translation) makeAlias(v *rota.Service, target rota.Name) {
 	// Several objects may give the same target, and one that serves the name is enough.
 	rank := func(e rota.Endpoint) int {
 		return 2*rota.OneIf(e.Conditions.Unready) + rota.OneIf(e.Conditions.Draining)
 	}
 	e := slices.MinFunc(v.ByName, func(a, b rota.Endpoint) int { return rank(a) - rank(b) })
-	e.Name, e.Alias, e.Monitor, e.Checks = target, true, rota.Placeholder(target), nil
+	e.FollowTarget(target)
 	if !t.competes(v, target) {
 		e.Conditions = rota.Conditions{} // clients have nowhere else to go
 	}

@@ -12,9 +12,6 @@ import (
 // An alias to a name of rota is not probed, so it always counts as up. That is wrong if the alias competes with the
 // endpoints of another cluster: a dead main cluster would keep its clients. Such an alias therefore gets the health of
 // its target as conditions. It stays an endpoint while it is down, so that overrides and holds work as usual.
-//
-// The state applies conditions to an alias only if the alias has a check. An alias that is not up therefore gets a
-// check of type agent, which nobody probes or reports. The name of that check says where the conditions come from.
 
 // healthQuestion asks for the health of a name of rota.
 type healthQuestion struct {
@@ -29,7 +26,7 @@ func (q healthQuestion) answerIn(st *state.State, visiting ...rota.Name) rota.St
 	if chosen == nil || slices.Contains(visiting, q.name) {
 		return rota.Down
 	}
-	var counts rota.StatusCounts
+	best, isEmpty := rota.Unknown, true
 	for _, m := range chosen.Candidates() {
 		isLeftOut := q.besides == "" && !m.Serves() || q.besides != "" && m.Alias == q.besides
 		if isLeftOut {
@@ -39,17 +36,12 @@ func (q healthQuestion) answerIn(st *state.State, visiting ...rota.Name) rota.St
 		if health == rota.Up && m.IsAlias() && st.Service(m.Alias) != nil {
 			health = healthQuestion{name: m.Alias}.answerIn(st, append(visiting, q.name)...)
 		}
-		counts.Add(health)
+		best, isEmpty = rota.Better(best, health), false
 	}
-	switch {
-	case counts.Up > 0:
-		return rota.Up
-	case counts.Draining > 0:
-		return rota.Draining
-	case counts.Unknown > 0:
-		return rota.Unknown
+	if isEmpty {
+		return rota.Down
 	}
-	return rota.Down
+	return best
 }
 
 // healthAnswers has the answers on which a translation has depended.
@@ -98,16 +90,16 @@ func (in *input) judgeAliases(services []rota.Service) {
 		if !in.competes(v, e.Name) {
 			continue
 		}
-		check := &rota.Check{Name: rota.CheckOfApplication, Kind: rota.KindAgent, Timing: in.source.Timing}
+		source := rota.ConditionsOfApplication
 		if !e.Conditions.Unready && !e.Conditions.Draining {
 			health := in.healthOfAlias(v.Name, e.Name, services)
 			if health == rota.Up {
 				continue
 			}
-			check.Name = rota.CheckOfTarget
+			source = rota.ConditionsOfTarget
 			e.Conditions = rota.Conditions{Unready: health == rota.Down, Draining: health == rota.Draining}
 		}
-		e.Checks = []rota.Use{{Check: check}}
+		e.CountConditions(source, in.source.Timing)
 		v.ByName = []rota.Endpoint{e}
 	}
 }
@@ -143,14 +135,14 @@ func withUnjudgedAliases(services []rota.Service) []rota.Service {
 	out := slices.Clone(services)
 	for i := range out {
 		v := &out[i]
-		if !isSharedAlias(v) || len(v.ByName[0].Checks) == 0 {
+		if !isSharedAlias(v) || v.ByName[0].ConditionsOf == "" {
 			continue
 		}
 		e := v.ByName[0]
-		if e.HasConditionsOfTarget() {
+		if e.ConditionsOf == rota.ConditionsOfTarget {
 			e.Conditions = rota.Conditions{}
 		}
-		e.Checks = nil
+		e.FollowTarget(e.Name)
 		v.ByName = []rota.Endpoint{e}
 	}
 	return out

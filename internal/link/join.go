@@ -95,7 +95,7 @@ type joinRequest struct {
 	Name    string `json:"name"`
 	Address string `json:"address,omitempty"`
 	CSR     []byte `json:"csr"`
-	Keyless bool   `json:"keyless,omitempty"` // the node expects no key of the CA in the answer; only the first release does
+	Keyless bool   `json:"keyless,omitempty"` // a33e1a64 refuses a node that does not send it
 }
 
 type joinAnswer struct {
@@ -212,9 +212,6 @@ func (s *JoinServer) admit(r *http.Request, from netip.Prefix) (*joinAnswer, New
 		return fail(JoinBadRequest, "%v", err)
 	}
 	if request.Role == Node {
-		if !request.Keyless {
-			return fail(JoinBadRequest, "%s runs a version of rota that is too old for this cluster: upgrade it", who.Name)
-		}
 		if err := checkAddress(request.Address); err != nil {
 			return fail(JoinBadRequest, "%v: set cluster.advertise", err)
 		}

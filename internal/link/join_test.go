@@ -118,18 +118,6 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// The first release expects the CA's key in the answer, which only voters may get.
-func TestJoinOfTheFirstRelease(t *testing.T) {
-	w := newTestCluster(t, "ourcluster")
-	a := w.startJoinNode("a")
-	k := a.token(TokenRequest{})
-	request := joinRequest{Cluster: k.Cluster, Token: k.ID, Secret: k.secret[:], Role: Node, ID: "id-b", Name: "b"}
-	_, err := joinAt(t.Context(), nil, a.addr, k, must(json.Marshal(request))(t))
-	if err == nil || !strings.Contains(err.Error(), "b runs a version of rota that is too old") {
-		t.Error(err)
-	}
-}
-
 // Invalid tokens, and the error for each.
 func TestInvalidTokens(t *testing.T) {
 	for _, c := range []struct {

@@ -118,7 +118,7 @@ func TestNodeAtRest(t *testing.T) {
 					parts.Go(func() {
 						_ = (&cluster.Outbox{
 							Vantage: v, Report: seen.report, ReportChanged: seen.change, Table: n.own.Load().raft.Table, TableChanged: n.mode.Changed,
-							Format: n.own.Load().reporting.reportFormat, Send: func(_ context.Context, b []byte) error { return n.own.Load().reporting.inbox.Receive(v, "", 0, b) },
+							Send: func(_ context.Context, b []byte) error { return n.own.Load().reporting.inbox.Receive(v, "", 0, b) },
 						}).Run(ctx)
 					})
 				}

@@ -33,7 +33,7 @@ func (n *Node) clusterStatus() status.ClusterStatus {
 	}
 	lost := s.Leader == "" && s.Voters > 1 && !out.Removed && !s.StaleSince.IsZero() && time.Since(s.StaleSince) > electedWithin
 	if undecided != "" && (s.Leader != "" || lost) && !slices.ContainsFunc(slices.Concat(trouble, others), rota.Trouble.Undecided) {
-		others = slices.Insert(others, 0, rota.Trouble{Kind: rota.TroubleUndecided, Cause: rota.UndecidedPrefix + ": " + undecided})
+		others = slices.Insert(others, 0, rota.Trouble{Kind: rota.TroubleUndecided, Cause: rota.NothingDecided + ": " + undecided})
 	}
 	out.SetTroubles(trouble, others)
 	return out

@@ -67,7 +67,7 @@ func (rp *reporting) sendReports(ctx context.Context) error {
 	o := &cluster.Outbox{
 		Vantage: rp.name, Report: votes, ReportChanged: rp.probing.reportChanged.Wait,
 		Table: rp.raft.Table, TableChanged: rp.raft.Changed,
-		Format: rp.reportFormat, Leader: rp.reportTarget, LeaderChanged: rp.decisionsChanged.Wait,
+		Leader: rp.reportTarget, LeaderChanged: rp.decisionsChanged.Wait,
 		Send: rp.sendOwnReport,
 		Local: func() *cluster.Inbox {
 			if rp.leadingTerm.Load() == 0 {
@@ -79,9 +79,6 @@ func (rp *reporting) sendReports(ctx context.Context) error {
 	}
 	return o.Run(ctx)
 }
-
-// reportFormat returns the newest format of reports that all nodes read.
-func (rp *reporting) reportFormat() reportwire.Format { return reportwire.Compact }
 
 // reportTarget returns the leadershipID, or "" while this node is no vantage: it has just joined, or was removed.
 func (rp *reporting) reportTarget() string {
@@ -355,7 +352,7 @@ func (own *ownLog) healthagents(ctx context.Context) error {
 	g.Go(func() error { return own.healthd.Run(ctx) })
 	g.Go(func() error {
 		return own.relay.Run(ctx, func(ctx context.Context, vantage string, age time.Duration, r *rota.Report) error {
-			b := own.raft.Table().Pack(r, own.reporting.reportFormat())
+			b := own.raft.Table().Pack(r)
 			if own.net != nil {
 				own.net.NoteHealthagent(vantage)
 			}

@@ -56,11 +56,11 @@ func TestRefusalOf(t *testing.T) {
 func TestAgentWithTheNameOfANode(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		a := nodetest.StartFirstNode(c)
-		packed := inside(a).own.Load().raft.Table().Pack(&rota.Report{Vantage: "n0", Incarnation: 1, Seq: 1}, reportwire.Compact)
+		packed := inside(a).own.Load().raft.Table().Pack(&rota.Report{Vantage: "n0", Incarnation: 1, Seq: 1})
 		for name, want := range map[string]bool{"n0": false, "nobody": false, "far": true} {
 			b := slices.Clone(packed)
 			if name == "far" {
-				b = inside(a).own.Load().raft.Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, reportwire.Compact)
+				b = inside(a).own.Load().raft.Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1})
 			}
 			r := httptest.NewRequest("POST", agent.ReportPath, strings.NewReader(string(b)))
 			r.Header.Set("Content-Type", agent.ReportType)
@@ -89,7 +89,7 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 			st, told := a.State(), inside(a).own.Load().reporting.agentsChanged.Wait()
 			heard := inside(a).own.Load().raft.ReportsChanged()
 			r := &rota.Report{Vantage: "far", Incarnation: 1, Seq: seq}
-			if err := inside(a).own.Load().reporting.inbox.Receive("far", "", 0, reportwire.TableOfSet(st.TargetSet(), nil).Pack(r, reportwire.Compact)); err != nil {
+			if err := inside(a).own.Load().reporting.inbox.Receive("far", "", 0, reportwire.TableOfSet(st.TargetSet(), nil).Pack(r)); err != nil {
 				t.Fatal(err)
 			}
 			<-heard

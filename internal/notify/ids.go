@@ -1,7 +1,6 @@
 package notify
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/status"
@@ -17,7 +16,7 @@ func (p *Notice) IDs() []string {
 			out[i] = "service " + name
 		case p.Kind != "node":
 			out[i] = p.Kind + " " + name
-		case p.TroubleKind == "" || p.idFromText: // the text may have numbers that change
+		case p.TroubleKind == "": // the text may have numbers that change
 			cause, _ := humanize.CauseOf(strings.TrimPrefix(name, p.Subject), true)
 			out[i] = "node " + p.Subject + cause
 		default:
@@ -29,18 +28,6 @@ func (p *Notice) IDs() []string {
 }
 
 func isOfService(kind string) bool { return kind == warmup || status.KindOf(kind).Rank > 0 }
-
-// keepOlderIDs lets a trouble keep the id that an older release has made from its text, until its end is told. Otherwise an upgrade would resolve its
-// alert, and call somebody with a new one.
-func (m Memory) keepOlderIDs(found []Notice) {
-	isOpen := func(p Notice) bool {
-		ids := p.IDs()
-		return slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.open() != "" && slices.Contains(ids, e.ID) })
-	}
-	for i, p := range found {
-		found[i].idFromText = p.TroubleKind != "" && !isOpen(p) && isOpen(Notice{Finding: p.Finding, idFromText: true})
-	}
-}
 
 // shareIDs gives the problem that a node cannot decide the same id and kind on all nodes. Its texts still name the node.
 func shareIDs(found []Notice) {

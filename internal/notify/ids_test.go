@@ -57,7 +57,7 @@ func TestTroubleIsKnownByKindNodeAndSubject(t *testing.T) {
 		w.sender = p
 		fan := rota.Trouble{Kind: "fan", Node: "fra", Subject: "left", Cause: "a fan has stopped"}
 		w.run(t, func(*Notifier) {
-			for _, fan.Cause = range []string{"a fan has stopped", "clients get a dead address", rota.UndecidedPrefix} {
+			for _, fan.Cause = range []string{"a fan has stopped", "clients get a dead address", rota.NothingDecided} {
 				found := troubleNotices(t, fan)
 				if len(found) != 1 || found[0].Level != status.LevelWarning || found[0].IDs()[0] != "node fra fan left" {
 					t.Errorf("%q is not one warning with the same id", fan)
@@ -109,10 +109,9 @@ func TestAlertOfOlderReleaseIsResolved(t *testing.T) {
 			troubles []rota.Trouble
 			calls    int
 		}{
-			"it is over":               {},
-			"it lasts":                 {troubles: []rota.Trouble{same}},
-			"its node is not upgraded": {troubles: []rota.Trouble{{Node: "fra", Cause: same.Text()}}},
-			"it has another text":      {[]rota.Trouble{{Kind: same.Kind, Node: "fra", Cause: "a name is used twice"}}, 1},
+			"it is over":          {},
+			"it lasts":            {[]rota.Trouble{same}, 1},
+			"it has another text": {[]rota.Trouble{{Kind: same.Kind, Node: "fra", Cause: "a name is used twice"}}, 1},
 		} {
 			t.Run(release+"/"+name, func(t *testing.T) {
 				inWorld(t, func(t *testing.T, w *world) {

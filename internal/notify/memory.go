@@ -12,8 +12,6 @@ import (
 type Notice struct {
 	*status.Finding
 	Muted bool // the receiver is not told of it. But what it was told before is not over while this lasts
-
-	idFromText bool // see keepOlderIDs
 }
 
 // rank compares the kinds that one Entry can have. The empty kind has the lowest.

@@ -301,7 +301,6 @@ func (t *talk) look(v *View, topic *Topic, to Receiver, r *receiver) []Notice {
 	var found []Notice
 	if !topic.Muted || t.memory.anyOpen() {
 		found = to.notices(v, topic)
-		t.memory.keepOlderIDs(found)
 		if t.memory.Shared {
 			shareIDs(found)
 		}

@@ -234,7 +234,7 @@ func (s *Site) failingAddresses(ids []rota.EndpointID) (out []string) {
 		}
 		for _, e := range v.Endpoints(svc, func(e *rota.Endpoint) bool { return e.Address == id.Address }) {
 			if fails := e.Verdict == rota.Down || e.Verdict == rota.Draining; fails && !e.Expected && !e.InAnswer {
-				out = append(out, id.Address.String())
+				out = append(out, e.AddressText())
 			}
 		}
 	}

@@ -139,7 +139,7 @@ func TestFailedHostSaysWhyAndSinceWhen(t *testing.T) {
 
 // Otherwise the page of a dead host would list its failure twice.
 func TestFailureFoundByAnotherCheckHasTheSameReason(t *testing.T) {
-	vote := rota.Vote{Vantage: "ams", Status: rota.Down, Reason: explain.SharedReason("refused")}
+	vote := rota.Vote{Vantage: "ams", Status: rota.Down, Reason: explain.AsShared(rota.Observation{Reason: "refused"}).Reason}
 	if got := failureReason([]rota.Vote{vote}); got != " from ams (refused)" {
 		t.Error(got)
 	}

@@ -159,7 +159,9 @@ func (s *Site) serviceData(r *http.Request, now time.Time) (*serviceData, error)
 	if err != nil {
 		return nil, err
 	}
-	d.overrides = overrides.Items
+	for _, o := range overrides.Items {
+		d.overrides = append(d.overrides, o.Override)
+	}
 	d.vantages = s.api.Reader.Voters()
 	if d.proof, err = s.api.Reader.Proof(ctx, nil); err != nil {
 		d.proof = &status.Proof{} // this node does not watch name servers

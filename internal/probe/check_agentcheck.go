@@ -55,7 +55,7 @@ func (r *run) agentLine(ctx context.Context) (string, *finding) {
 	fail := func(f finding) (string, *finding) { return "", &f }
 	c, stop, err := r.dial(ctx)
 	if err != nil {
-		return fail(r.classify(ctx, rota.PhaseConnect, err))
+		return fail(r.classifyConnect(ctx, err))
 	}
 	defer stop()
 	if s := r.plan.check.Send; s != "" {

@@ -55,13 +55,13 @@ func TestAgentCheck(t *testing.T) {
 			}
 		}, rota.Check{Send: "www\n"}, "up ok: agent says up"},
 		{"nothing known", says("failed, GOOD\n"), rota.Check{}, `unknown exporter: agent: no known word in "failed, GOOD"; want up, down, fail, stopped, maint, drain, ready or a weight such as 75%`},
-		{"nothing at all", says("\r\n"), rota.Check{OnError: rota.Down}, `down protocol: agent: no known word in ""; want up, down, fail, stopped, maint, drain, ready or a weight such as 75%`},
+		{"nothing at all", says("\r\n"), rota.Check{OnError: rota.OnErrorDown}, `down protocol: agent: no known word in ""; want up, down, fail, stopped, maint, drain, ready or a weight such as 75%`},
 		{"cut off", func(c net.Conn) { _, _ = io.WriteString(c, "down") }, rota.Check{}, "unknown exporter: agent: it closed before the end of its line (CR or LF)"},
 		{"NUL", says("up\x00\n"), rota.Check{}, "unknown exporter: agent: its line has a NUL byte"},
 		{"endless", flood("", "down "), rota.Check{Send: "\r\n"}, fmt.Sprintf("unknown exporter: agent: no end of line in its first %d bytes", maxAgentLine)},
 		{"closes", func(net.Conn) {}, rota.Check{}, "unknown exporter: answer: closed by the target"},
 		{"silent", silent, rota.Check{Timing: short}, "unknown exporter: answer: not done within 1s"},
-		{"silent is down", silent, rota.Check{Timing: short, OnError: rota.Down}, "down timeout: answer: not done within 1s"},
+		{"silent is down", silent, rota.Check{Timing: short, OnError: rota.OnErrorDown}, "down timeout: answer: not done within 1s"},
 		{"drips", drip("", "u"), rota.Check{Send: "\r\n", Timing: short}, "unknown exporter: answer: not done within 1s"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -243,7 +243,7 @@ func (r *run) askDatagram(ctx context.Context, q *dnsQuery, message, second []by
 func (r *run) askStream(ctx context.Context, q *dnsQuery, message []byte) (*dns.Msg, finding) {
 	c, stop, err := r.dial(ctx)
 	if err != nil {
-		return nil, r.classify(ctx, rota.PhaseConnect, err)
+		return nil, r.classifyConnect(ctx, err)
 	}
 	defer stop()
 	done := r.begin("query")

@@ -26,7 +26,7 @@ func TestExec(t *testing.T) {
 		return func(context.Context, []string, process.Command) (process.Output, error) { return r, err }
 	}
 	timing := rota.Timing{Timeout: 3 * time.Second}
-	lenient := rota.Check{Expect: rota.ExpectPluginCodes}
+	lenient := rota.Check{OnError: rota.OnErrorUnknown}
 	late := fmt.Errorf("/bin/x was ended: %w", context.DeadlineExceeded)
 	for _, c := range []struct {
 		name  string
@@ -40,7 +40,7 @@ func TestExec(t *testing.T) {
 		{"a warning that changes nothing", ended(1, "LOAD WARNING"), lenient, "unknown exporter: exit 1: LOAD WARNING"},
 		{"critical", ended(2, "DISK \x1b[31mCRITICAL\xff | /=3%"), rota.Check{}, "down exit: exit 2: DISK ?[31mCRITICAL\ufffd"},
 		{"unknown", ended(3, "no such host"), lenient, "unknown exporter: exit 3: no such host"},
-		{"unknown is down", ended(3, ""), rota.Check{OnError: rota.Down}, "down exit: exit 3"},
+		{"unknown is down", ended(3, ""), rota.Check{OnError: rota.OnErrorDown}, "down exit: exit 3"},
 		{"only numbers", ended(0, "| a=1"), rota.Check{}, "up ok: exit 0"},
 		{"not found by env", ended(127, ""), lenient, "unknown exporter: exit 127"},
 		{"not executable", ended(126, "x: not found"), lenient, "unknown exporter: exit 126: x: not found"},
@@ -49,11 +49,11 @@ func TestExec(t *testing.T) {
 		{"late", failed(process.Output{Started: true, Code: -1, Stdout: []byte("waiting\n"), Took: 3 * time.Second}, late), rota.Check{Timing: timing}, "down timeout: command: not done within 3s: waiting"},
 		{"late because it began late", failed(process.Output{Started: true, Code: -1, Took: 1_234_567_890}, late), rota.Check{Timing: timing}, "unknown resource: command: it had to wait for other commands, and ran for 1.235s of its 3s"},
 		{"never began", failed(process.Output{Code: -1}, late), rota.Check{Timing: timing}, "unknown resource: command: not started within 3s: too many others are running"},
-		{"refused", failed(process.Output{Code: -1}, errors.New("/bin/x is not run here: name it")), rota.Check{OnError: rota.Down}, "unknown permission: command: /bin/x is not run here: name it"},
-		{"no room for it", failed(process.Output{Code: -1}, fmt.Errorf("cannot start /bin/x: %w", syscall.EAGAIN)), rota.Check{OnError: rota.Down}, "unknown resource: command: cannot start /bin/x: resource temporarily unavailable"},
-		{"no room for what it starts", failed(process.Output{Started: true, Code: 2, Stderr: []byte("/opt/x: 3: Cannot fork\n")}, nil), rota.Check{OnError: rota.Down}, "unknown resource: command: it could not start a process on this machine: /opt/x: 3: Cannot fork"},
+		{"refused", failed(process.Output{Code: -1}, errors.New("/bin/x is not run here: name it")), rota.Check{OnError: rota.OnErrorDown}, "unknown permission: command: /bin/x is not run here: name it"},
+		{"no room for it", failed(process.Output{Code: -1}, fmt.Errorf("cannot start /bin/x: %w", syscall.EAGAIN)), rota.Check{OnError: rota.OnErrorDown}, "unknown resource: command: cannot start /bin/x: resource temporarily unavailable"},
+		{"no room for what it starts", failed(process.Output{Started: true, Code: 2, Stderr: []byte("/opt/x: 3: Cannot fork\n")}, nil), rota.Check{OnError: rota.OnErrorDown}, "unknown resource: command: it could not start a process on this machine: /opt/x: 3: Cannot fork"},
 		{"waits for room", failed(process.Output{Started: true, Code: -1, Stderr: []byte("x: fork: retry: Resource temporarily unavailable\n"), Took: 3 * time.Second}, late), rota.Check{Timing: timing}, "unknown resource: command: it could not start a process on this machine: x: fork: retry: Resource temporarily unavailable"},
-		{"no room, and the code of a crash", failed(process.Output{Started: true, Code: 1, Stderr: []byte("Traceback\n    self.pid = _fork_exec(\nBlockingIOError: [Errno 11]\n")}, nil), rota.Check{OnError: rota.Down}, "unknown resource: command: it could not start a process on this machine: self.pid = _fork_exec("},
+		{"no room, and the code of a crash", failed(process.Output{Started: true, Code: 1, Stderr: []byte("Traceback\n    self.pid = _fork_exec(\nBlockingIOError: [Errno 11]\n")}, nil), rota.Check{OnError: rota.OnErrorDown}, "unknown resource: command: it could not start a process on this machine: self.pid = _fork_exec("},
 		{"no room for something, and silent", failed(process.Output{Started: true, Code: 2, HitProcessLimit: true}, nil), rota.Check{}, "unknown resource: command: this machine reached its limit of processes meanwhile, so the result is not used"},
 		{"no room for something else", failed(process.Output{Started: true, HitProcessLimit: true}, nil), rota.Check{}, "up ok: exit 0"},
 		{"went on without what it could not start", failed(process.Output{Started: true, Code: 0, Stdout: []byte("fine"), Stderr: []byte("Cannot fork\n")}, nil), rota.Check{}, "up ok: exit 0: fine"},

@@ -104,7 +104,7 @@ func (p *compiledCheck) judgeRules(j *exporter.Results) finding {
 		return p.exporterFailure(unknown(rota.ClassExporter, "%s", j.Stale))
 	case j.Violated != "":
 		return down(rota.ClassThreshold, "%s", j.Violated)
-	case j.Unusable != "" && (j.Invalid || j.Measured == 0 || p.check.OnError == rota.Down || p.check.Expect == rota.ExpectAllRules):
+	case j.Unusable != "" && (j.Invalid || j.Measured == 0 || p.check.FailsOnError() || p.check.NeedsAllRules):
 		return p.exporterFailure(unknown(rota.ClassExporter, "%s", j.Unusable))
 	case j.Incomplete != "":
 		return unknown(rota.ClassExporter, "%s", j.Incomplete)
@@ -232,7 +232,7 @@ func (p *compiledCheck) exporterFailure(f finding) finding {
 		return p.applyOnError(f)
 	}
 	f.status, f.class, f.reason = rota.Unknown, rota.ClassExporter, text.CleanReason("exporter: %s", f.reason)
-	if p.check.OnError == rota.Down {
+	if p.check.FailsOnError() {
 		f.status = rota.Down
 	}
 	return f

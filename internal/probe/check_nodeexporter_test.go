@@ -135,7 +135,7 @@ func testExporterHostile(t *testing.T) {
 			check := exporterCheck(rules("load1", "<= cores", "mem_free", "> 5%"))
 			check.Timeout = c.timeout
 			expectMatch(t, Options{}, at, check, "unknown exporter: exporter: "+c.want, strings.HasPrefix)
-			check.OnError = rota.Down
+			check.OnError = rota.OnErrorDown
 			expectMatch(t, Options{}, at, check, "down exporter: ", strings.HasPrefix)
 		})
 	}
@@ -148,14 +148,15 @@ func TestExporterLacksANumber(t *testing.T) {
 	at := serve(t, answers(okHead+m.Page(0)))
 	for _, lacks := range [][]string{{"net(eth0)", "< 80%"}, {"net(eth9)", "< 80%"}, {"load1", "< 5"}, {"load1", "<= cores"}, {"no_such_metric", "> 1"}} {
 		for _, c := range []struct {
-			other         []string
-			onError, want rota.Status
-			reason        string
+			other   []string
+			onError rota.OnError
+			want    rota.Status
+			reason  string
 		}{
-			{[]string{"mem_free", "> 5%"}, rota.Unknown, rota.Up, "not measured: " + lacks[0]},
-			{[]string{"mem_free", "> 95%"}, rota.Unknown, rota.Down, "mem_free"},
-			{[]string{"mem_free", "> 5%"}, rota.Down, rota.Down, "exporter: " + lacks[0]},
-			{nil, rota.Unknown, rota.Unknown, "exporter: " + lacks[0]},
+			{[]string{"mem_free", "> 5%"}, rota.OnErrorDefault, rota.Up, "not measured: " + lacks[0]},
+			{[]string{"mem_free", "> 95%"}, rota.OnErrorDefault, rota.Down, "mem_free"},
+			{[]string{"mem_free", "> 5%"}, rota.OnErrorDown, rota.Down, "exporter: " + lacks[0]},
+			{nil, rota.OnErrorDefault, rota.Unknown, "exporter: " + lacks[0]},
 		} {
 			check := exporterCheck(append(rules(lacks...), rules(c.other...)...))
 			check.OnError = c.onError
@@ -164,7 +165,7 @@ func TestExporterLacksANumber(t *testing.T) {
 			}
 		}
 		check := exporterCheck(append(rules(lacks...), rules("mem_free", "> 5%")...))
-		check.Expect = rota.ExpectAllRules
+		check.NeedsAllRules = true
 		if o := ask(t, Options{}, at, check).Observation; o.Status != rota.Unknown || !strings.Contains(o.Reason, "exporter: "+lacks[0]) {
 			t.Errorf("%v, with a written on_error: %v %q", check.Rules, o.Status, o.Reason)
 		}
@@ -178,7 +179,7 @@ func testExporterUnreachable(t *testing.T) {
 	at := nobody(t)
 	check := exporterCheck(rules("load1", "<= cores"))
 	expect(t, Options{}, at, check, "unknown exporter: exporter: connect: refused")
-	check.OnError = rota.Down
+	check.OnError = rota.OnErrorDown
 	expect(t, Options{}, at, check, "down exporter: exporter: connect: refused")
 	// A failure of this machine is unknown in any case.
 	expect(t, Options{}, netip.MustParseAddrPort("[fe80::1]:9100"), check, "unknown unroutable: connect: fe80::1 is link-local; name its interface, as in fe80::1%eth0")

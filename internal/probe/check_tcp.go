@@ -39,7 +39,7 @@ func probeTCP(ctx context.Context, r *run) finding {
 
 // notConnected returns the result of a connection that failed.
 func (r *run) notConnected(ctx context.Context, err error) finding {
-	f := r.classify(ctx, rota.PhaseConnect, err)
+	f := r.classifyConnect(ctx, err)
 	if f.class == rota.ClassRefused && r.plan.check.AcceptRefused {
 		f = up("refused the connection, so the machine is up")
 		if r.plan.greeting != nil || r.plan.expect != nil {

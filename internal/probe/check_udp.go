@@ -24,7 +24,7 @@ func probeUDP(ctx context.Context, r *run) finding {
 	c, err := r.from.dialUDP(ctx, r.target())
 	if err != nil {
 		done("failed")
-		return r.classify(ctx, rota.PhaseConnect, err)
+		return r.classifyConnect(ctx, err)
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()

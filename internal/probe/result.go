@@ -21,6 +21,7 @@ import (
 type finding struct {
 	status        rota.Status
 	class         rota.Class
+	cause         rota.VoteCause
 	reason        string
 	sure          bool  // rota.Observation.Sure
 	weight        uint8 // rota.Observation.Weight
@@ -129,7 +130,16 @@ func unwantedStatus(status int, retryAfter bool, want string) finding {
 	return f
 }
 
-// classify turns an error into a finding. phase is what failed, such as "connect". Errors of this machine are unknown;
+// classifyConnect is classify for the error of a connection that was not established.
+func (r *run) classifyConnect(ctx context.Context, err error) finding {
+	f := r.classify(ctx, "connect", err)
+	if f.class == rota.ClassTimeout {
+		f.cause = rota.CauseConnectTimeout
+	}
+	return f
+}
+
+// classify turns an error into a finding. phase is what failed, such as "body". Errors of this machine are unknown;
 // those of the target or of the network between are down.
 func (r *run) classify(ctx context.Context, phase string, err error) finding {
 	if r.parent.Err() != nil {

@@ -38,7 +38,7 @@ func TestOnlyATimeoutOfTheConnectionIsClosed(t *testing.T) {
 		"http with follow": {Kind: rota.KindHTTP, Follow: true},
 		"grpc":             {Kind: rota.KindGRPC},
 		"dns over tcp":     {Kind: rota.KindDNS, Query: "example.org.", QueryType: "A", RCode: "NOERROR", Transport: "tcp"},
-		"agent-check":      {Kind: rota.KindAgentCheck, OnError: rota.Down},
+		"agent-check":      {Kind: rota.KindAgentCheck, OnError: rota.OnErrorDown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			check.Port, check.Host, check.Timeout = 8080, "www.example.org", time.Second
@@ -47,7 +47,7 @@ func TestOnlyATimeoutOfTheConnectionIsClosed(t *testing.T) {
 					prober := New(Options{Network: muteHost{accepts: accepts}})
 					j := job{addr: netip.MustParseAddr("192.0.2.1"), plan: newCheckPlan(check)}
 					got := prober.runJob(t.Context(), j, nil, nil, new(run)).Observation
-					if got.Class != rota.ClassTimeout || rota.IsClosed(got.Class, got.Reason) == accepts {
+					if got.Class != rota.ClassTimeout || rota.IsClosed(got.Class, got.Cause) == accepts {
 						t.Errorf("the host accepts connections: %v; got %s: %s", accepts, got.Class, got.Reason)
 					}
 				}

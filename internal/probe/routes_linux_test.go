@@ -78,7 +78,7 @@ func everyKindAt(addresses ...string) (out []rota.Target) {
 			{Kind: rota.KindGRPC},
 			{Kind: rota.KindICMP},
 			{Kind: rota.KindUDP, Send: "a", Expect: "b"},
-			{Kind: rota.KindAgentCheck, OnError: rota.Down},
+			{Kind: rota.KindAgentCheck, OnError: rota.OnErrorDown},
 		} {
 			if c.Kind != rota.KindICMP {
 				c.Port = 81
@@ -144,9 +144,9 @@ func TestLostRoute(t *testing.T) {
 
 // A lost route counts no more than a timeout would.
 func TestLostRouteFollowsOnError(t *testing.T) {
-	for _, onError := range []rota.Status{rota.Unknown, rota.Down} {
+	for _, onError := range []rota.OnError{rota.OnErrorDefault, rota.OnErrorDown} {
 		plan, f := newCheckPlan(rota.Check{Kind: rota.KindAgentCheck, Port: 1, OnError: onError}), noRoute("no route")
-		if want := onError == rota.Down; plan.applyOnError(f).noRoute != want || plan.exporterFailure(f).noRoute != want {
+		if want := onError == rota.OnErrorDown; plan.applyOnError(f).noRoute != want || plan.exporterFailure(f).noRoute != want {
 			t.Errorf("on_error: %v is not followed", onError)
 		}
 	}

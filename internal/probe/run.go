@@ -115,7 +115,7 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 		f = unknown(rota.ClassResource, "this process was delayed: a probe limited to %v took %v", plan.check.Timeout, took.Round(100*time.Millisecond))
 	}
 	t.Observation = rota.Observation{
-		Status: f.status, Class: f.class, Reason: f.reason, Sure: f.sure, Weight: f.weight, At: end, Took: took,
+		Status: f.status, Class: f.class, Cause: f.cause, Reason: f.reason, Sure: f.sure, Weight: f.weight, At: end, Took: took,
 	}
 	t.onlyThisCheck, t.limitStatus = f.onlyThisCheck, f.limitStatus
 	t.httpStatus, t.redirect, t.unexamined = f.httpStatus, f.redirect, f.unexamined

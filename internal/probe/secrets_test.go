@@ -44,7 +44,7 @@ func TestSecretsFromPlaces(t *testing.T) {
 			"HTTP/1.1 200 OK\r\nX: {\"pw\":\"hushes3\"}\r\n\r\n", "\r\n\r\n{\"pw\":\"hushes3\"}",
 			"up ok: status 200",
 		},
-		"exporter": {rota.Check{Kind: rota.KindNodeExporter, PathFrom: "file:/path", NoPing: true, OnError: rota.Down, Rules: []rule.Rule{{Name: "load1", Want: "< 1"}}}, "HTTP/1.1 500 OK\r\n\r\n", "GET /hushes/in?token=hushes1 HTTP/1.1\r\n", "down exporter: exporter: status 500, want 200"},
+		"exporter": {rota.Check{Kind: rota.KindNodeExporter, PathFrom: "file:/path", NoPing: true, OnError: rota.OnErrorDown, Rules: []rule.Rule{{Name: "load1", Want: "< 1"}}}, "HTTP/1.1 500 OK\r\n\r\n", "GET /hushes/in?token=hushes1 HTTP/1.1\r\n", "down exporter: exporter: status 500, want 200"},
 	} {
 		seen := make(chan string, 10)
 		tr := expect(t, o, serve(t, func(conn net.Conn) {

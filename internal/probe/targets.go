@@ -329,7 +329,7 @@ func (e *entry) id() rota.TargetID { return e.opinion.Target }
 
 // reset prepares e for a target, as if it was never probed. The caller holds the prober's mu.
 func (e *entry) reset(t rota.Target, plan *checkPlan) {
-	e.opinion, e.plan = &rota.Opinion{Target: t.ID, Reason: reasonNotProbed}, plan
+	e.opinion, e.plan = rota.BeforeFirstProbe(t.ID), plan
 	if e.state == nil && plan.keepsState() {
 		e.state = &probeState{}
 	}
@@ -339,9 +339,6 @@ func (e *entry) reset(t rota.Target, plan *checkPlan) {
 	e.sharedFailure, e.missingFailures = false, 0
 	e.page = pageState{}
 }
-
-// reasonNotProbed is the reason of an opinion before the first probe.
-const reasonNotProbed = "not probed yet"
 
 // timeBase converts between times and offsets. It computes each time from now, not from base. So all times fit the
 // present wall clock, even if that was set since the scheduler began.

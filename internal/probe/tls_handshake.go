@@ -54,7 +54,7 @@ func (r *run) dialTLS(ctx context.Context) (c *tls.Conn, release func(), bad *fi
 func (r *run) dialTLSWith(ctx context.Context, groups []tls.CurveID) (c *tls.Conn, release func(), refused bool, bad *finding) {
 	raw, release, err := r.connect(ctx)
 	if err != nil {
-		f := r.classify(ctx, rota.PhaseConnect, err)
+		f := r.classifyConnect(ctx, err)
 		return nil, nil, false, &f
 	}
 	defer func() {

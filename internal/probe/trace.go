@@ -268,7 +268,7 @@ func (p *Prober) lastStreak(i int) (rota.Streak, bool) {
 			last.Reason = text.CleanReason("%s", details.unexamined)
 		}
 	case rota.Down, e.opinion.Status: // then the opinion has the reason of this result, see Opinion.Next
-		last.Class, last.Reason = e.opinion.Class, e.opinion.Reason
+		last.Class, last.Cause, last.Reason = e.opinion.Class, e.opinion.Cause, e.opinion.Reason
 	}
 	return streak, e.lastObserved != 0
 }

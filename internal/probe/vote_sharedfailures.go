@@ -9,7 +9,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/patience"
-	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // A port that accepts no connection is down for every check that uses it. Suppose that a server has 200 names, and that
@@ -258,19 +257,13 @@ func (s *scheduler) shareFailures(port *closedPort, places []int) (waiting []int
 // failByProof marks a target down without a probe of its own. If the port fails repeatedly, the vote is not marked as
 // a shared failure, so that the hold of the endpoint grows.
 func (s *scheduler) failByProof(e *entry, proof *patience.FailedConnects, repeated bool) {
-	reason := proof.Reason
-	if !repeated {
-		reason = text.CleanReason("%s", explain.SharedReason(reason))
-	}
 	c := timeBase{s.base, time.Now()}
+	failure := rota.Observation{Status: rota.Down, Class: proof.Class, Cause: proof.Cause, Reason: proof.Reason, Sure: true, At: c.now}
+	if !repeated {
+		failure = explain.AsShared(failure)
+	}
 	was := e.streak(c)
-	is := was.Observe(rota.Observation{
-		Status: rota.Down,
-		Class:  proof.Class,
-		Reason: reason,
-		Sure:   true,
-		At:     c.now,
-	}, e.plan.check.Timing)
+	is := was.Observe(failure, e.plan.check.Timing)
 	e.setStreak(c, is)
 	s.p.evidenceChanges.Add(1)
 	e.page = e.page.afterPort80(rota.Down)
@@ -296,7 +289,7 @@ func (s *scheduler) observeOwn(e *entry, was rota.Streak, t *Trace, timing rota.
 			e.missingFailures--
 		}
 		if e.missingFailures > 0 && t.connect == connectFailed {
-			is.Last.Reason = text.CleanReason("%s", explain.SharedReason(o.Reason))
+			is.Last = explain.AsShared(is.Last)
 		}
 	}
 	return is

@@ -48,7 +48,9 @@ func TestOracle(t *testing.T) {
 				}
 				return nil
 			}
-			w := publishtest.NewSource(t, publishtest.Service("www.example.test", pool...)).Up(pool...)
+			www := publishtest.Service("www.example.test", pool...)
+			www.Safety.OnAllDown = rota.OnAllDownWrittenKeep // By default, dead IPv6 addresses leave an empty RRset.
+			w := publishtest.NewSource(t, www).Up(pool...)
 			p := run(t, defaultOptions(w, f), 1)
 			time.Sleep(2 * time.Second)
 			stored := map[string]bool{}

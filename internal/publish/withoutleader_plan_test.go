@@ -122,7 +122,7 @@ func TestOnlyAPersonEndsACommittedStrictHold(t *testing.T) {
 	keepAnswer := func(t *testing.T, before *state.State, f Findings) *state.State {
 		standby := f.Report.Opinions[len(f.Report.Opinions)-1]
 		standby.Status = rota.Unknown
-		standby.Reason = rota.WithheldReason
+		standby.Cause = rota.CauseWithheld
 		kept := f.State.WithKeptAnswers(before, f.Report, state.KeepFor{})
 		if kept == nil {
 			t.Fatal("the node keeps no answer")

@@ -51,10 +51,12 @@ type Check struct {
 	ClientKey  SecretSource `json:"client_key,omitempty"`  // PEM: private key
 	CA         SecretSource `json:"ca,omitempty"`          // PEM: authorities that are trusted instead of the system's
 
-	// node_exporter, with Path, MaxBody and ExpectAllRules
-	Rules   []rule.Rule `json:"rules,omitempty"`    // all have to hold
-	OnError Status      `json:"on_error,omitempty"` // status if the exporter cannot be read: Unknown or Down
-	NoPing  bool        `json:"no_ping,omitempty"`  // read the exporter even if the machine does not answer ICMP
+	// node_exporter, with Path and MaxBody; OnError is also for exec and agent-check
+	Rules   []rule.Rule `json:"rules,omitempty"` // all have to hold
+	OnError OnError     `json:"on_error,omitempty"`
+	NoPing  bool        `json:"no_ping,omitempty"` // read the exporter even if the machine does not answer ICMP
+
+	NeedsAllRules bool `json:"-"` // a rule without a number is an error of the exporter, instead of being left out
 
 	// dns, with Expect for the records as text, one a line
 	Query     string `json:"query,omitempty"`      // name asked for, with its last dot
@@ -86,7 +88,7 @@ type Check struct {
 
 	ProxyProtocol ProxyProtocol `json:"proxy_protocol,omitempty"` // http, https, tcp, tls and grpc: how each connection begins; empty: without it
 
-	// UnknownIfSilent is `on_error: unknown` of a check that asks a monitor. See ExcusesFailure.
+	// UnknownIfSilent is `on_error: unknown` of an http, https, grpc or dns check that asks a monitor. See ExcusesFailure.
 	UnknownIfSilent bool `json:"unknown_if_silent,omitempty"`
 
 	// Where to read the path with its query, the data, and what is sent, instead of Path, Data and Send.
@@ -99,17 +101,19 @@ type Check struct {
 	Loss  float64 `json:"loss,omitempty"`  // down if this share of the requests is lost, 0 to 1; 0: only if all are lost
 }
 
-// ExpectAllRules, as Expect of a node_exporter check, says that each rule needs a number. It is no field of its own, because older nodes and agents
-// could not run such a check. They keep Expect, and always act like this.
-const ExpectAllRules = "all rules"
+// OnError says what a failure of a check's exporter, command or agent means for the endpoint.
+type OnError string
 
-// ExpectPluginCodes, as Expect of an exec check, stands for `on_error: unknown`. OnError cannot say that, because its
-// zero value is Unknown and stored checks have it for the default, which is down. So their targets keep their ids.
-const ExpectPluginCodes = "plugin codes"
+// The values of the key `on_error`.
+const (
+	OnErrorDefault OnError = "" // down for a command; unknown for an exporter or an agent, also if that is written
+	OnErrorDown    OnError = "down"
+	OnErrorUnknown OnError = "unknown" // only for a command, whose exit codes are then those of a monitoring plugin
+)
 
 // FailsOnError reports whether a failure of the check's exporter, command or agent means that the endpoint is down.
 func (c *Check) FailsOnError() bool {
-	return c.OnError == Down || c.Kind == KindExec && c.Expect != ExpectPluginCodes
+	return c.OnError == OnErrorDown || c.OnError == OnErrorDefault && c.Kind == KindExec
 }
 
 // Bounds of a check.

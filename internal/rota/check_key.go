@@ -28,7 +28,7 @@ func (c *Check) Key() string {
 		b = strconv.AppendQuote(b, value)
 		before = '&'
 	}
-	check := reflect.ValueOf(c).Elem()
+	check := reflect.ValueOf(c.stored()).Elem()
 	for i := range keyFields {
 		f := &keyFields[i]
 		v := check
@@ -165,6 +165,8 @@ func keyFieldsOf(t reflect.Type, index []int) []keyField {
 			out = append(out, keyFieldsOf(f.Type, at)...)
 			continue
 		case name == "name": // not part of the question
+			continue
+		case name == "-": // a stored check has it in another field
 			continue
 		case name == "kind" || name == "port" || name == "path": // Key begins with them
 			continue

@@ -85,7 +85,7 @@ func TestCheckKeyIsExactly(t *testing.T) {
 		ExpectHeader: []Header{{Name: "Server"}, {Name: "X", Value: "^y$"}}, Body: "ok&", Follow: true, MaxBody: 1000,
 		Data: "{}\n", JSON: []rule.JSONRule{{Pointer: "/a", Want: "< 90"}, {Pointer: "", Want: `"ü"`}}, Auth: Auth{User: "me", Secret: "file:/pw"}, HTTP2: true, DrainHeader: "-", Reuse: true, Watch: true,
 		ServerName: "s.example.org", Verify: VerifyCA, CertDays: 7, ClientCert: "file:/crt", ClientKey: "credential:key", CA: "env:CA",
-		Rules: []rule.Rule{{Name: "cpu", Want: "< 90%"}, {Name: "load1", Want: "< 2"}}, OnError: Down, NoPing: true,
+		Rules: []rule.Rule{{Name: "cpu", Want: "< 90%"}, {Name: "load1", Want: "< 2"}}, OnError: OnErrorDown, NoPing: true,
 		Query: "a.example.org.", QueryType: "SOA", RCode: "NOERROR,NXDOMAIN", Transport: "tcp", Recurse: true, Service: "a.B", TLS: true,
 		Command: []string{"/bin/check", "{}", "a b"}, MaxAge: 2 * time.Minute, Send: "a\r\n", Expect: "^b", PathFrom: "env:P", DataFrom: "env:D", SendFrom: "env:S",
 		Count: 3, Loss: 0.05,

@@ -19,12 +19,12 @@
 //   - Names and records: name.go, rrset*.go, answersize.go, srv_https.go, zones.go
 //   - The configuration: spec.go, service*.go, endpoint*.go, sites*.go, maintenance.go
 //   - Checks, and what they measure: check*.go, target.go, probe.go, load.go
-//   - From probes to verdicts: health.go, vote.go, vantage.go, abstain.go, report.go, quorum.go, verdict.go
+//   - From probes to verdicts: health.go, vote*.go, vantage.go, abstain.go, report.go, quorum.go, verdict.go
 //   - Sources of endpoints: discover*.go, register*.go
 //   - What people decide: override.go, shift.go, freeze.go, refusal.go
 //   - What a failover depends on, and how the commands count its risks: risks.go
 //   - What nodes say about themselves: nodestatus.go, trouble.go, histogram.go
-//   - The newest format of events: format.go
+//   - The newest format of events, and the spellings of earlier formats: format.go, stored_*.go
 //   - Counting and sorting by conditions: oneif.go
 //   - The earlier and the later of two times: times.go
 package rota

@@ -8,7 +8,7 @@ import (
 
 // Endpoint is one address of a service.
 type Endpoint struct {
-	Address  netip.Addr        `json:"address"`          // with a zone id it is probed but never published
+	Address  netip.Addr        `json:"address"`          // with a zone id it is probed but never published; see also Alias
 	Name     Name              `json:"name,omitempty"`   // host name that has the address; empty: the address is configured
 	Monitor  netip.Addr        `json:"monitor,omitzero"` // probed instead of Address
 	Weight   uint32            `json:"weight"`           // share of the answers within its priority; 0: only if no other has a weight
@@ -20,8 +20,17 @@ type Endpoint struct {
 
 	Conditions Conditions `json:"conditions,omitzero"`
 
-	// Alias means that clients get a CNAME to Name. Its addresses are only probed.
+	// Alias means that clients get a CNAME to Name. Address is then an address of Name, which is only probed. If the
+	// alias is OnlyMonitored, Name is not looked up, and Address is a Placeholder.
 	Alias bool `json:"alias,omitempty"`
+
+	// FollowsTarget means that the alias points to another name of rota, as a Kubernetes object can. Nobody probes it.
+	// It is up unless it has ConditionsOf.
+	FollowsTarget bool `json:"-"`
+
+	// ConditionsOf says whose health an alias with FollowsTarget has in its Conditions. It is empty while the alias is
+	// up, and if clients have no other endpoint to go to.
+	ConditionsOf ConditionsSource `json:"-"`
 
 	// Flattened stands in place of Alias at the apex of a zone, which can have no CNAME. Clients get the addresses of Name, and these share Weight.
 	Flattened bool `json:"flattened,omitempty"`
@@ -36,10 +45,29 @@ type Endpoint struct {
 	State Action `json:"state,omitempty"`
 }
 
+// ConditionsSource says what the conditions of an alias describe.
+type ConditionsSource string
+
+// The sources of conditions. People see them as the name of the alias's check.
+const (
+	ConditionsOfApplication ConditionsSource = "application" // the pods and routes of its Kubernetes object
+	ConditionsOfTarget      ConditionsSource = "target"      // the health of the name to which it points
+)
+
+// Overrule is Conditions.Overrule, but its reason names the target if that is the cause.
+func (e *Endpoint) Overrule(checked Status) (health Status, reason string) {
+	health, reason = e.Conditions.Overrule(checked)
+	if reason != "" && e.ConditionsOf == ConditionsOfTarget {
+		reason = "that name has no endpoint that is up"
+	}
+	return health, reason
+}
+
 // SameSettings compares all fields but Address and Checks.
 func (e *Endpoint) SameSettings(o *Endpoint) bool {
 	return e.Name == o.Name && e.Monitor == o.Monitor && e.Weight == o.Weight && e.Priority == o.Priority &&
 		e.Flattened == o.Flattened && e.MonitorName == o.MonitorName && e.State == o.State && e.Family == o.Family &&
+		e.FollowsTarget == o.FollowsTarget && e.ConditionsOf == o.ConditionsOf &&
 		e.Site == o.Site && e.Agent == o.Agent && e.Alias == o.Alias && e.Conditions == o.Conditions && maps.Equal(e.Labels, o.Labels)
 }
 
@@ -85,7 +113,7 @@ func (u Use) SameSettings(o Use) bool {
 // required checks rely on an agent, because nothing else would notice the death of the host. It is not so if only a
 // person can undo a failover: a crashed agent must not move a database.
 //
-// A check of KindAgent without MaxAge is a placeholder for which nobody reports, such as CheckOfTarget.
+// A check of KindAgent without MaxAge is a placeholder for which nobody reports, see CountConditions.
 func SilenceMeansDown(checks []Use, failback Failback) bool {
 	for _, u := range checks {
 		reliesOnAgent := u.Check.Kind == KindAgentCheck || u.Check.Kind == KindAgent && u.Check.MaxAge > 0

@@ -42,16 +42,18 @@ func (e *Endpoint) BestChecks(status func(TargetID) Status) []Use {
 	if !e.HasMonitorNames() {
 		return e.Checks
 	}
-	order := []Status{Unknown, Down, Draining, Up}
-	rank := func(u Use) int {
-		s := status(e.Target(u).ID)
-		return slices.Index(order, s) + len(order)*OneIf(s != Unknown && u.Monitor.Is4())
+	beats := func(u, other Use) bool {
+		a, b := status(e.Target(u).ID), status(e.Target(other).ID)
+		if a != Unknown && b != Unknown && u.Monitor.Is4() != other.Monitor.Is4() {
+			return u.Monitor.Is4()
+		}
+		return Better(a, b) != b
 	}
 	var out []Use
 	for i, u := range e.Checks {
 		if i == 0 || !u.repeats(e.Checks[i-1]) {
 			out = append(out, u)
-		} else if best := &out[len(out)-1]; rank(u) > rank(*best) {
+		} else if best := &out[len(out)-1]; beats(u, *best) {
 			*best = u
 		}
 	}
@@ -99,12 +101,12 @@ func Placeholder(alias Name) netip.Addr {
 	return netip.AddrFrom4([4]byte{0, sum[1], sum[2], sum[3] | 1})
 }
 
-// AddressText returns an address of a host name for people: the name, if the address is only its Placeholder.
-func AddressText(a netip.Addr, of Name) string {
-	if of != "" && a == Placeholder(of) {
-		return of.Short()
+// AddressText returns the address of the endpoint for people: its name, if the address is only a Placeholder.
+func (e *Endpoint) AddressText() string {
+	if e.OnlyMonitored() {
+		return e.Name.Short()
 	}
-	return a.String()
+	return e.Address.String()
 }
 
 // IsDependency reports whether a check probably says nothing about the endpoint itself: it has its own monitor, and another required check has not.

@@ -41,6 +41,16 @@ func (s *Status) UnmarshalText(b []byte) error {
 	return nil
 }
 
+// Better returns the better of two statuses. Unknown is no result, so any other status is better.
+func Better(a, b Status) Status {
+	for _, s := range [...]Status{Up, Draining, Down} {
+		if a == s || b == s {
+			return s
+		}
+	}
+	return Unknown
+}
+
 // StatusCounts says how many endpoints, or targets, have each status.
 type StatusCounts struct {
 	Up, Down, Draining, Unknown int

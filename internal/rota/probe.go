@@ -2,7 +2,6 @@ package rota
 
 import (
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -10,6 +9,7 @@ import (
 type Observation struct {
 	Status Status        `json:"status"`
 	Class  Class         `json:"class,omitempty"`
+	Cause  VoteCause     `json:"cause,omitempty"`
 	Reason string        `json:"reason,omitempty"` // one line for people, at most MaxReason bytes, no control characters
 	Sure   bool          `json:"sure,omitempty"`   // with Down: the endpoint announced it, so it counts at once, without waiting for Fall
 	Weight uint8         `json:"weight,omitempty"` // percent of its weight that the endpoint asks for, 1 to 100; 0: not reported
@@ -63,20 +63,6 @@ func (c Class) Inconclusive() bool { return c.OwnFailure() || c == ClassExporter
 // Unreachable reports whether the probe failed because nothing answered at the address, or nothing listens there.
 func (c Class) Unreachable() bool {
 	return c == ClassTimeout || c == ClassRefused || c == ClassUnreachable || c == ClassLoss
-}
-
-// PhaseConnect is the phase of a probe that establishes the connection. The reason of a failure begins with its phase.
-const PhaseConnect = "connect"
-
-// IsClosed reports whether a probe failed because its connection was refused or never established.
-//
-// All timeouts have one class, so the phase in the reason tells them apart. A class of its own would be unknown to an
-// older leader, and older agents would not send it.
-func IsClosed(class Class, reason string) bool {
-	if class == ClassTimeout {
-		return strings.HasPrefix(reason, PhaseConnect+":")
-	}
-	return class == ClassRefused || class == ClassUnreachable
 }
 
 // ProbeStep is one phase of a probe.

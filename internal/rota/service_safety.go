@@ -1,15 +1,12 @@
 package rota
 
-import (
-	"cmp"
-	"time"
-)
+import "time"
 
 // Safety limits how health may change the answer of a service.
 type Safety struct {
 	MinPublished  int           `json:"min_published"`      // if fewer endpoints are up, health is ignored; at least 1
 	FailOpenBelow float64       `json:"fail_open_below"`    // if a smaller share is up, health is ignored; 0 to 1
-	OnAllDown     OnAllDown     `json:"on_all_down"`        //
+	OnAllDown     OnAllDown     `json:"on_all_down"`        // the answer during a panic
 	Fallback      Name          `json:"fallback,omitempty"` // the CNAME of OnAllDownFallback
 	MinHold       time.Duration `json:"min_hold_ns"`        // shortest time between the removal of an endpoint by health and its return
 	MaxChange     MaxChange     `json:"max_change"`         // how much may be removed from a zone at once; the zero value becomes DefaultMaxChange
@@ -47,23 +44,31 @@ func (s Safety) HasDefaultMaxChange() bool {
 	return !s.MaxChangeSet && s.MaxChange == DefaultMaxChange()
 }
 
+// LeavesOutDeadIPv6 reports whether the service has no AAAA records while only its IPv4 endpoints work.
+func (s Safety) LeavesOutDeadIPv6() bool { return s.OnAllDown == OnAllDownKeep }
+
 // OnAllDown says what a service answers during a panic.
 type OnAllDown string
 
 // The answers during a panic. OnAllDownKeep is the default.
 const (
-	OnAllDownKeep     OnAllDown = "keep"     // the last good answer
+	OnAllDownKeep     OnAllDown = "keep"     // the last good answer, if the configuration has no on_all_down
 	OnAllDownAll      OnAllDown = "all"      // every endpoint
 	OnAllDownFallback OnAllDown = "fallback" // a CNAME, if no endpoint is up
 	OnAllDownNone     OnAllDown = "none"     // nothing, if no endpoint is up
 
 	// OnAllDownWrittenKeep is `keep` in a configuration. Unlike the default, it also keeps dead IPv6 addresses while IPv4
-	// works. It is stored as the empty text, because earlier releases accept that and treat it as OnAllDownKeep.
-	OnAllDownWrittenKeep OnAllDown = ""
+	// works.
+	OnAllDownWrittenKeep OnAllDown = "written keep"
 )
 
 // Word returns the value as a configuration spells it.
-func (o OnAllDown) Word() OnAllDown { return cmp.Or(o, OnAllDownKeep) }
+func (o OnAllDown) Word() OnAllDown {
+	if o == OnAllDownWrittenKeep {
+		return OnAllDownKeep
+	}
+	return o
+}
 
 // MaxChange limits how many records may be removed from a zone within a time. Publishers delay the others until a person confirms them.
 type MaxChange struct {

@@ -1,7 +1,6 @@
 package rota
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -52,23 +51,4 @@ func (s Spec) VantageErrors() []error {
 		seen[v.Name] = true
 	}
 	return errs
-}
-
-// Complete returns a list of services sorted by name, with the fields that older versions do not have. It changes only a copy.
-func Complete(services []Service) []Service {
-	done := true
-	for i := range services {
-		done = done && services[i].Safety.MaxChange != (MaxChange{}) && (i == 0 || services[i-1].Name <= services[i].Name)
-	}
-	if done {
-		return services
-	}
-	services = slices.Clone(services)
-	for i := range services {
-		if m := &services[i].Safety.MaxChange; *m == (MaxChange{}) {
-			*m = DefaultMaxChange()
-		}
-	}
-	slices.SortFunc(services, func(a, b Service) int { return cmp.Compare(a.Name, b.Name) })
-	return services
 }

@@ -38,9 +38,8 @@ type TroubleFacts struct {
 	NamesAll  bool   `json:"names_all,omitempty"` // the subject has every service with a dead address
 }
 
-// UndecidedPrefix begins the text of each trouble that is Undecided. Commands recognize these troubles by it, because
-// the API has only the texts of troubles.
-const UndecidedPrefix = "nothing new can be decided"
+// NothingDecided is how the troubles that are Undecided describe their effect to people.
+const NothingDecided = "nothing new can be decided"
 
 // Troublef returns a trouble with a formatted cause.
 func Troublef(kind TroubleKind, format string, args ...any) Trouble {
@@ -56,7 +55,10 @@ func TroublesOf(kind TroubleKind, err error) []Trouble {
 }
 
 // Undecided reports whether the trouble says why nothing can be decided.
-func (t Trouble) Undecided() bool { return t.Kind == TroubleUndecided || t.Kind == TroubleNoQuorum }
+func (t Trouble) Undecided() bool { return t.Kind.Undecided() }
+
+// Undecided reports whether troubles of this kind say why nothing can be decided.
+func (k TroubleKind) Undecided() bool { return k == TroubleUndecided || k == TroubleNoQuorum }
 
 // Text returns the cause and the advice. A colon is between them, unless the cause ends with a full stop or a semicolon.
 func (t Trouble) Text() string {
@@ -94,8 +96,8 @@ type TroubleKind string
 
 // The cluster cannot decide, or is divided.
 const (
-	TroubleUndecided    TroubleKind = "undecided"
-	TroubleNoQuorum     TroubleKind = "no_quorum"
+	TroubleUndecided    TroubleKind = "undecided" // The node cannot decide, because no event can be stored.
+	TroubleNoQuorum     TroubleKind = "no_quorum" // The node cannot decide, because too few vantages vote.
 	TroubleTiedVotes    TroubleKind = "tied_votes"
 	TroubleMissingVotes TroubleKind = "missing_votes"
 	TroubleTwoClusters  TroubleKind = "two_clusters"

@@ -33,15 +33,11 @@ func (c Contact) StartedAlone() bool { return c.Lost && c.Last.IsZero() }
 // dead node.
 const MaxUnanswered = 6 * time.Second
 
-// WithheldReason is the reason of an opinion that is Withheld.
-const WithheldReason = "failed while this vantage was out of contact; not checked again yet"
-
 // Withheld returns the opinion that is reported in place of a vote for down, until a new probe has failed. It has no class, so the vantage stays in the total.
 func (o *Opinion) Withheld() *Opinion {
-	return &Opinion{Target: o.Target, Since: o.Since, Reason: WithheldReason}
+	const reason = "failed while this vantage was out of contact; not checked again yet"
+	return &Opinion{Target: o.Target, Since: o.Since, Cause: CauseWithheld, Reason: reason}
 }
 
 // IsWithheld reports whether the opinion is a result of Withheld. o may be nil.
-func (o *Opinion) IsWithheld() bool {
-	return o != nil && o.Status == Unknown && o.Reason == WithheldReason
-}
+func (o *Opinion) IsWithheld() bool { return o != nil && o.Cause.Has(CauseWithheld) }

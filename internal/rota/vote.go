@@ -1,9 +1,6 @@
 package rota
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
 // Streak is the opinion of one vantage on one target, with the results that may change it.
 //
@@ -113,6 +110,7 @@ type Opinion struct {
 	Since  time.Time `json:"since,omitzero"`
 	Class  Class     `json:"class,omitempty"`
 	Reason string    `json:"reason,omitempty"`
+	Cause  VoteCause `json:"cause,omitempty"`
 	Status Status    `json:"status"`
 	Weight uint8     `json:"weight,omitempty"` // percent of its weight that the endpoint asks for, 1 to 100; 0: nothing was said
 }
@@ -129,7 +127,7 @@ func (o *Opinion) Next(was, is Streak) *Opinion {
 		seen.Status == Down,
 		is.Status == Unknown,
 		was.Failures > 0 && is.Failures == 0:
-		next.Class, next.Reason = seen.Class, seen.Reason
+		next.Class, next.Cause, next.Reason = seen.Class, seen.Cause, seen.Reason
 	}
 	switch {
 	case next.Status != Up:
@@ -137,7 +135,8 @@ func (o *Opinion) Next(was, is Streak) *Opinion {
 	case seen.Status == Up:
 		next.Weight = RoundWeight(o.Weight, seen.Weight)
 	}
-	if next.Status == o.Status && next.Class == o.Class && next.Reason == o.Reason && next.Weight == o.Weight {
+	sameFinding := next.Class == o.Class && next.Cause == o.Cause && next.Reason == o.Reason
+	if next.Status == o.Status && sameFinding && next.Weight == o.Weight {
 		return o
 	}
 	changed := next // declared here, so that an unchanged opinion needs no memory
@@ -161,10 +160,13 @@ func RoundWeight(last, weight uint8) uint8 {
 	return max((weight+weightStep/2)/weightStep*weightStep, weightStep)
 }
 
-// NotProbed reports whether the vantage has not probed the target since it started.
-func (o *Opinion) NotProbed() bool {
-	return o.Status == Unknown && o.Class == ClassNone && o.Since.IsZero() && (o.Reason == NotProbedReason || o.Reason == "")
+// BeforeFirstProbe returns the opinion of a vantage that has not probed a target yet.
+func BeforeFirstProbe(id TargetID) *Opinion {
+	return &Opinion{Target: id, Cause: CauseNotProbed, Reason: NotProbedReason}
 }
+
+// NotProbed reports whether the vantage has not probed the target since it started.
+func (o *Opinion) NotProbed() bool { return o.Cause.Has(CauseNotProbed) }
 
 // IsPending reports whether the vantage has not finished its first probes of the target. o may be nil.
 func (o *Opinion) IsPending() bool { return o == nil || o.Status == Unknown && o.Since.IsZero() }
@@ -176,20 +178,17 @@ const (
 )
 
 // Vote is the opinion of one vantage in a verdict. If the vantage is silent, its report is too old, or it abstains, the vote is Unknown and
-// Reason says why.
+// Cause says which of these holds.
 type Vote struct {
 	Vantage string    `json:"vantage"`
 	Site    string    `json:"site"`
 	Status  Status    `json:"status"`
+	Cause   VoteCause `json:"cause,omitempty"`
 	Class   Class     `json:"class,omitempty"`
 	Reason  string    `json:"reason,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
 	Weight  uint8     `json:"weight,omitempty"` // percent of its weight that the endpoint asks for; 0: nothing was said
 }
 
-// FoundByOthers ends the reason of a vote that follows from the failed connections of other targets. It is part of the
-// reason, and not a field of the vote, so that older nodes store and show it too.
-const FoundByOthers = " (found by other checks of this address and port)"
-
 // IsShared reports whether the vote says down although the target's own probes have not failed Fall times.
-func (v Vote) IsShared() bool { return v.Status == Down && strings.HasSuffix(v.Reason, FoundByOthers) }
+func (v Vote) IsShared() bool { return v.Status == Down && v.Cause.Has(CauseFoundByOthers) }

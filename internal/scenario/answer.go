@@ -280,7 +280,7 @@ func (o *Outage) Why(n rota.Name, c Client) []string {
 		}
 		var failing, others []string
 		for _, e := range x.Endpoints {
-			line := rota.AddressText(e.Address, e.Name) + " " + e.Why
+			line := e.AddressText() + " " + e.Why
 			switch dead := o.withTruth(n, c.Place, Record{Type: t, Data: e.Address.String()}).Dead; {
 			case dead && e.Health == rota.Up:
 				failing = append(failing, line+", but clients fail there")

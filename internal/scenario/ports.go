@@ -180,7 +180,7 @@ func (v *vantage) findsUp(t rota.Target) bool {
 func (v *vantage) shareFailure(p *probed, o rota.Observation, repeated bool) {
 	o.At, o.Sure = v.run.Now(), true
 	if p.sharedFailure = !repeated; p.sharedFailure {
-		o.Reason = explain.SharedReason(o.Reason)
+		o = explain.AsShared(o)
 	}
 	was := p.streak
 	p.streak = was.Observe(o, p.Check.Timing)

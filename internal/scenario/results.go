@@ -48,7 +48,7 @@ func (env *environment) probe(vantage string, t rota.Target) rota.Observation {
 	}
 	switch {
 	case first != nil && first.Status == rota.Unknown && first.Class.OwnFailure(), first != nil && worst == 0:
-		return rota.Observation{Status: first.Status, Class: first.Class, Reason: first.Reason, Weight: first.Weight}
+		return rota.Observation{Status: first.Status, Class: first.Class, Cause: first.Cause, Reason: first.Reason, Weight: first.Weight}
 	case worst == 0 && wasDown: // a new check or vantage
 		return resultOf(FailCheck, t.Check)
 	}
@@ -76,13 +76,17 @@ func resultOf(fault Verb, c *rota.Check) rota.Observation {
 	case c.Kind == rota.KindAgent:
 		return failed(rota.ClassSaid, "it reports down")
 	case fault == Down:
-		reason := "timeout"
+		o := failed(rota.ClassTimeout, "timeout")
 		if c.Connects() {
-			reason = rota.PhaseConnect + ": timeout"
+			o = failed(rota.ClassTimeout, "connect: timeout")
+			o.Cause = rota.CauseConnectTimeout
 		}
-		o := failed(rota.ClassTimeout, reason)
-		if o.Took = c.Timeout; c.NoPing || c.Kind == rota.KindAgentCheck && c.OnError != rota.Down {
-			o.Status, o.Class = c.OnError, rota.ClassExporter
+		o.Took = c.Timeout
+		if c.NoPing || c.Kind == rota.KindAgentCheck && !c.FailsOnError() {
+			o.Status, o.Class = rota.Unknown, rota.ClassExporter
+			if c.FailsOnError() {
+				o.Status = rota.Down
+			}
 		}
 		return o
 	case c.Kind == rota.KindExec:

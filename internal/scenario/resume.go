@@ -88,7 +88,7 @@ func (v *vantage) opinionOn(id rota.TargetID, report *rota.Report) *rota.Opinion
 	}
 	for _, vote := range verdict.Votes {
 		if vote.Status == o.Status && (o.Class == "" || vote.Class.Unreachable() == verdict.Unreachable) {
-			o.Class, o.Reason = vote.Class, vote.Reason
+			o.Class, o.Cause, o.Reason = vote.Class, vote.Cause, vote.Reason
 		}
 	}
 	return o

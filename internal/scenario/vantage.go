@@ -123,7 +123,7 @@ func (v *vantage) editTargets(edit state.TargetEdit) {
 	})
 	for _, t := range edit.Set {
 		if _, known := v.position(t.ID); !known && v.checks(t) {
-			next = append(next, &rota.Opinion{Target: t.ID})
+			next = append(next, rota.BeforeFirstProbe(t.ID))
 			v.probeSoon(v.beginProbing(t, rota.Streak{}))
 		} else if p := v.probing[t.ID]; p != nil {
 			wasLazy := p.Lazy
@@ -278,7 +278,7 @@ func (v *vantage) observe(p *probed, o rota.Observation) {
 	o.At = v.run.Now()
 	was, timing := p.streak, p.Check.Timing
 	if p.sharedFailure = p.sharedFailure && o.Class == rota.ClassRefused; p.sharedFailure {
-		o.Reason = explain.SharedReason(o.Reason)
+		o = explain.AsShared(o)
 	}
 	allowance := v.allowances[string(p.ID)]
 	p.streak = allowance.Observe(was, o, timing, v.run.elapsed)

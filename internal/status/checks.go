@@ -124,7 +124,7 @@ type checkVotes struct {
 }
 
 func (v *evidence) votesByCheck(e *rota.Endpoint) []checkVotes {
-	if e.FollowsTarget() { // Nobody probes or reports its check, which only carries conditions.
+	if e.FollowsTarget { // Nobody probes or reports its check, which only carries conditions.
 		return nil
 	}
 	var out []checkVotes
@@ -290,7 +290,7 @@ func (r *endpointNotes) add(e *rota.Endpoint, text string) {
 	if r.addresses[text] == nil {
 		r.order = append(r.order, text)
 	}
-	r.addresses[text] = append(r.addresses[text], rota.AddressText(e.Address, e.Name))
+	r.addresses[text] = append(r.addresses[text], e.AddressText())
 }
 
 func (r *endpointNotes) list() []string {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -125,24 +124,6 @@ func (v *evidence) readNodeFaults(troubles []rota.Trouble) {
 	}
 }
 
-// PresentVerdict returns the verdict that says whether an endpoint works now, also during a freeze or under an override.
-// Its status is unknown if the endpoint has no check, or fails only a check that is on trial.
-func PresentVerdict(st *state.State, n rota.Name, e *rota.Endpoint) rota.Verdict {
-	verdict, onTrial, checked := st.DecidingVerdict(n, e)
-	if onTrial || !checked {
-		verdict.Status = rota.Unknown
-	}
-	return verdict
-}
-
-// presentHealth returns the health of a candidate as the selection would have it without a freeze.
-func presentHealth(st *state.State, n rota.Name, e *rota.Endpoint, m *selection.Candidate) rota.Status {
-	if st.Frozen() == nil {
-		return m.Health
-	}
-	return cmp.Or(PresentVerdict(st, n, e).Status, m.Health)
-}
-
 // Outcome is what the history records of a service.
 type Outcome struct {
 	Status  string // as in ServiceView; empty: the service has no answer yet
@@ -253,7 +234,10 @@ func (v *View) givenAnswer(t *serviceTrouble) (a givenAnswer) {
 		}
 		isKept := slices.ContainsFunc(stalled, func(o outlet) bool { return o.hasRecordOf(m) })
 		isGiven := isKept || m.Serves() && !allStalled
-		isOut, health := v.isTakenOut(t.Name, e), presentHealth(v.State, t.Name, e, m)
+		isOut, health := v.isTakenOut(t.Name, e), m.Health
+		if v.State.Frozen() != nil {
+			health = v.State.PresentHealth(t.Name, e, health)
+		}
 		switch {
 		case isDead[e]:
 			a.dead = append(a.dead, e)

@@ -150,7 +150,7 @@ func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, may
 		return nil
 	}
 	for _, e := range others { // by the verdict, because a freeze keeps old health in the selection
-		if PresentVerdict(v.State, svc.Name, e).Status == rota.Up && panicked.sel.Candidate(e.Address) != nil {
+		if v.State.PresentVerdict(svc.Name, e).Status == rota.Up && panicked.sel.Candidate(e.Address) != nil {
 			d.healthy = append(d.healthy, answeredAs(e))
 		}
 	}

@@ -50,6 +50,8 @@ type EndpointView struct {
 	Labels    map[string]string `json:"labels,omitempty"`
 
 	Observed ObservedView `json:"observed,omitzero" doc:"What its checks with role observe say. Absent: it has no such check."`
+
+	Placeholder bool `json:"placeholder,omitempty" doc:"The address is only an id. The endpoint is an alias whose name is not looked up."`
 }
 
 // ObservedView is the result of an endpoint's checks with role observe. They show whether a replica works, which
@@ -101,7 +103,7 @@ func (v *View) endpoint(svc *rota.Service, e *rota.Endpoint, cuts AnswerCuts) En
 		Labels: e.Labels, Published: []PublishedIn{}, Verdict: rota.Up,
 	}
 	if e.Name != "" {
-		out.Name, out.Alias = e.Name.Short(), e.Alias
+		out.Name, out.Alias, out.Placeholder = e.Name.Short(), e.Alias, e.OnlyMonitored()
 	}
 	if o := v.State.Override(id); v.State.IsActive(o, v.Now) {
 		out.Override, out.State = o, string(o.Action)
@@ -297,9 +299,12 @@ func (e *EndpointView) AnsweredAs() string {
 	return e.Endpoint.String()
 }
 
-// AddressText is rota.AddressText for the endpoint.
+// AddressText is rota.Endpoint.AddressText.
 func (e *EndpointView) AddressText() string {
-	return rota.AddressText(e.Endpoint, rota.Name(e.Name+"."))
+	if e.Placeholder {
+		return e.Name
+	}
+	return e.Endpoint.String()
 }
 
 // RecordData returns the endpoint as rota.RRset has it.

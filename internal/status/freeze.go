@@ -19,7 +19,7 @@ func countDuringFreeze(st *state.State, svc *rota.Service, sel *selection.Select
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		if m := sel.Candidate(e.Address); m != nil {
-			now, family := presentHealth(st, svc.Name, e, m), byFamily[rota.AddressType(e.Address)]
+			now, family := st.PresentHealth(svc.Name, e, m.Health), byFamily[rota.AddressType(e.Address)]
 			health.Add(now)
 			family.Add(now)
 			byFamily[rota.AddressType(e.Address)] = family
@@ -48,7 +48,7 @@ func (v *evidence) hasRecoveredInFreeze(svc *rota.Service, sel *selection.Select
 		if !wasOut || !sel.Family(rota.AddressType(e.Address)).Mode.Panic() || v.isTakenOut(svc.Name, &e) {
 			return false
 		}
-		return presentHealth(v.State, svc.Name, &e, m) == rota.Up
+		return v.State.PresentHealth(svc.Name, &e, m.Health) == rota.Up
 	})
 }
 

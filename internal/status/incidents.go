@@ -457,9 +457,9 @@ func (v *View) RecoveryOf(id rota.EndpointID) (out Recovery) {
 	case d.Status == rota.Up:
 		out.At, out.Text = d.Since, "The checks pass again."
 	case v.State.IsActive(o, v.Now):
-		out.At, out.Text = o.Set, text.Clean(id.Address.String()+" is not up again, but has an override: "+string(o.Action)+" by "+o.Author+inQuotes(o.Reason)+".")
+		out.At, out.Text = o.Set, text.Clean(svc.Endpoints[i].AddressText()+" is not up again, but has an override: "+string(o.Action)+" by "+o.Author+inQuotes(o.Reason)+".")
 	case d.Status != rota.Unknown || !checked:
-		out.Text = id.Address.String() + " is not up again, but no longer counts as failed."
+		out.Text = svc.Endpoints[i].AddressText() + " is not up again, but no longer counts as failed."
 	}
 	out.Answered = v.inDNSSince(svc, id.Address)
 	return out

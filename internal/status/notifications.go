@@ -196,7 +196,7 @@ func (v *View) downBriefing(examined []serviceTrouble, told []*Finding) string {
 	var down []string
 	var drainedAndUp []*rota.Endpoint
 	add := func(e *rota.Endpoint, remark string) {
-		if address := rota.AddressText(e.Address, e.Name); !named[address] {
+		if address := e.AddressText(); !named[address] {
 			named[address], down = true, append(down, serverText(e)+humanize.InBrackets(remark))
 		}
 	}

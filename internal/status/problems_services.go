@@ -144,7 +144,7 @@ func (v *evidence) countEndpoints(t *serviceTrouble) {
 			continue
 		case v.State.IsActive(o, v.Now):
 			t.taken = append(t.taken, o)
-			if PresentVerdict(v.State, svc.Name, e).Status == rota.Down {
+			if v.State.PresentVerdict(svc.Name, e).Status == rota.Down {
 				t.alsoDown = append(t.alsoDown, e)
 			}
 			continue
@@ -297,7 +297,7 @@ func (in *situation) writeEmpty(p *Problem, t *serviceTrouble) {
 // advise adds what helps against a broken route, a family that a host does not serve, dead addresses in the answer, and a panic.
 func (t *serviceTrouble) advise(p *Problem) {
 	p.addAdvice(t.familyAdvice())
-	lacksPods := func(e *rota.Endpoint) bool { return e.Conditions.Unready && !e.HasConditionsOfTarget() }
+	lacksPods := func(e *rota.Endpoint) bool { return e.Conditions.Unready && e.ConditionsOf != rota.ConditionsOfTarget }
 	if slices.ContainsFunc(t.failing, lacksPods) {
 		p.addAdvice("If the pods are ready, " + warningEventsCommand + " shows what is wrong with the route.")
 	}
@@ -371,7 +371,7 @@ func (in *situation) expiredText(t *serviceTrouble) string {
 	for _, e := range t.failing { // an override that was over when the endpoint failed explains nothing
 		o := in.overridden()[rota.EndpointID{Service: t.Name, Address: e.Address}]
 		if d, _, _ := in.state.DecidingVerdict(t.Name, e); o != nil && !in.now.Before(o.Expires) && !d.Since.After(o.Expires) {
-			return fmt.Sprintf(" The %s of %s by %s has expired.", o.Action, e.Address, o.Author)
+			return fmt.Sprintf(" The %s of %s by %s has expired.", o.Action, e.AddressText(), o.Author)
 		}
 	}
 	return ""

@@ -146,7 +146,7 @@ func (t *serviceTrouble) failingAddresses() []string { return addressesOf(t.fail
 func addressesOf(endpoints []*rota.Endpoint) []string {
 	out := make([]string, len(endpoints))
 	for i, e := range endpoints {
-		out[i] = rota.AddressText(e.Address, e.Name)
+		out[i] = e.AddressText()
 	}
 	return out
 }

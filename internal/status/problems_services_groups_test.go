@@ -52,7 +52,8 @@ func TestSharedFailureIsTheSameCause(t *testing.T) {
 		x.Fail(time.Minute, "198.51.100.11", secondReason, "ams", "fra", "nyc")
 		return x.List()
 	}
-	got, want := problems(explain.SharedReason(statustest.Refused)), problems(statustest.Refused)
+	shared := explain.AsShared(rota.Observation{Reason: statustest.Refused})
+	got, want := problems(shared.Reason), problems(statustest.Refused)
 	if got != want || want == "" {
 		t.Errorf("the problems are\n%swant\n%s", got, want)
 	}
@@ -104,7 +105,7 @@ func TestFailedTargetIsShownByItsName(t *testing.T) {
 				v.Endpoints[0].Priority = 2
 				alias := rota.Endpoint{Name: target, Alias: true, Monitor: rota.Placeholder(target), Weight: 1, Priority: 1}
 				if isDown {
-					check := &rota.Check{Name: rota.CheckOfTarget, Kind: rota.KindAgent, Timing: rota.DefaultTiming()}
+					check := &rota.Check{Name: string(rota.ConditionsOfTarget), Kind: rota.KindAgent, Timing: rota.DefaultTiming()}
 					alias.Checks, alias.Conditions.Unready = []rota.Use{{Check: check}}, true
 				}
 				v.ByName = []rota.Endpoint{alias}

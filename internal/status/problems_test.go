@@ -194,7 +194,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 					c.Leader, c.Leading, c.Decides, c.StaleSince = "", false, false, statustest.Start.Add(8*time.Minute)
 					c.Members[1].SilentSince, c.Members[2].SilentSince = statustest.Start.Add(8*time.Minute), statustest.Start.Add(8*time.Minute)
 					c.Troubles = []rota.Trouble{
-						{Kind: rota.TroubleUndecided, Cause: rota.UndecidedPrefix + ": there is no leader"},
+						{Kind: rota.TroubleUndecided, Cause: rota.NothingDecided + ": there is no leader"},
 						{Kind: rota.TroubleSilent, Node: "fra", Cause: "does not answer (since 02:22:00Z): it may run"},
 						{Kind: rota.TroubleSilent, Node: "nyc", Cause: "does not answer (since 02:22:00Z): it may run"},
 					}

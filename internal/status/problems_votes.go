@@ -126,7 +126,7 @@ func monitorsText(hosts []string) string {
 func (s *sight) sentence() string {
 	names := mapped(s.endpoints, serverText)
 	them, many := humanize.Names(names, maxNamed), len(s.by) > 1
-	if s.endpoints[0].FollowsTarget() { // nobody probes it
+	if s.endpoints[0].FollowsTarget { // nobody probes it
 		return them + " is down" + humanize.InBrackets(s.reason)
 	}
 	if monitors := s.monitors(); len(monitors) > 0 {

@@ -45,7 +45,7 @@ func TestWhenAServiceIsCalledReady(t *testing.T) {
 		}},
 		{"too few votes", www, "Failover: not ready", func(x *statustest.Cluster) {
 			x.ChangeStatus(func(s *status.ClusterStatus) {
-				s.Troubles = []rota.Trouble{{Kind: rota.TroubleNoQuorum, Cause: rota.UndecidedPrefix + ": too few vantages vote"}}
+				s.Troubles = []rota.Trouble{{Kind: rota.TroubleNoQuorum, Cause: rota.NothingDecided + ": too few vantages vote"}}
 			})
 		}},
 		{"a follower", www, "Failover: ready", followFra},

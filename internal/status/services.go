@@ -53,16 +53,16 @@ type ServiceView struct {
 	Event     uint64            `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
 	Similar   int               `json:"similar,omitempty" doc:"With brief, and in the overview: so many more services are not listed. They are wholly up, with as many endpoints and the same publishers; in the overview they may also have the same problem and the same counts."`
 
-	Served Served `json:"served,omitzero" doc:"What its clients get. Older nodes leave it out."`
+	Served Served `json:"served,omitzero" doc:"What its clients get."`
 
 	Shift *ShiftView `json:"shift,omitempty" doc:"The running shift, or else the last one."`
 
 	Rewritten time.Time `json:"rewritten,omitzero" doc:"When rota last changed the addresses in a DNS, if that was after changed, as far as history reaches back. For example, a node has failed over without a leader, and the leader has written the old answer again."`
 
-	FailedOver   bool `json:"failed_over,omitempty" doc:"The standby serves in place of the preferred endpoints, and the DNS is known to have it. Absent while awaits_failback is set. Older nodes leave it out."`
+	FailedOver   bool `json:"failed_over,omitempty" doc:"The standby serves in place of the preferred endpoints, and the DNS is known to have it. Absent while awaits_failback is set."`
 	FailsOnTrial bool `json:"fails_on_trial,omitempty" doc:"The status is up only because a check that fails is on trial."`
 
-	Unconfirmed bool `json:"unconfirmed,omitempty" doc:"The DNS had the answer when rota last read it, but rota receives no records from that DNS now. Older nodes leave it out."`
+	Unconfirmed bool `json:"unconfirmed,omitempty" doc:"The DNS had the answer when rota last read it, but rota receives no records from that DNS now."`
 
 	FailedOverTo   uint16   `json:"failed_over_to,omitempty" doc:"With manual failback: the priority at which it stays until a failback."`
 	AwaitsFailback bool     `json:"awaits_failback,omitempty" doc:"A better priority is up again, and would serve at once after a failback."`
@@ -94,9 +94,9 @@ type ServiceDetail struct {
 	Routes  []RouteView    `json:"routes,omitempty" doc:"With policy.place: which site serves whom."`
 	Derived []rota.RRset   `json:"derived,omitempty" doc:"Its HTTPS and SRV records, and the targets of SRV; with policy.place, those of the first route."`
 
-	Balancing *Balancing `json:"balancing,omitempty" doc:"Which endpoint has how many of the answers, and why. Older nodes leave it out."`
+	Balancing *Balancing `json:"balancing,omitempty" doc:"Which endpoint has how many of the answers, and why."`
 
-	Failover *ServiceFailover `json:"failover,omitempty" doc:"Whether the next failover would work. Older nodes leave it out."`
+	Failover *ServiceFailover `json:"failover,omitempty" doc:"Whether the next failover would work."`
 }
 
 // Detail returns a service with its endpoints.
@@ -268,7 +268,7 @@ func checksOnTrial(st *state.State, svc *rota.Service) []string {
 	}
 	var out []string
 	for _, e := range svc.Endpoints {
-		if e.FollowsTarget() { // Its check only carries conditions, which count at once.
+		if e.FollowsTarget { // Its check only carries conditions, which count at once.
 			continue
 		}
 		for _, u := range e.Checks {

@@ -95,7 +95,7 @@ func (v *View) overriddenAddresses(svc *rota.Service) map[rota.Action][]string {
 	out := map[rota.Action][]string{}
 	for i := range overrides {
 		if o := &overrides[i]; v.State.IsActive(o, v.Now) {
-			out[o.Action] = append(out[o.Action], o.Endpoint.Address.String())
+			out[o.Action] = append(out[o.Action], cmp.Or(v.State.PlaceholderName(o.Endpoint), o.Endpoint.Address.String()))
 		}
 	}
 	for action, addresses := range out {

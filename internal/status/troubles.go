@@ -221,7 +221,7 @@ func (v *View) LeaderTroubles() []rota.Trouble {
 	in := v.situation()
 	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
 		votes := votesText(&in.vantages, "but")
-		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s: too few vantages vote; %s", rota.UndecidedPrefix, votes))
+		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s: too few vantages vote; %s", rota.NothingDecided, votes))
 	}
 	if v.anyVoteAgainstUp() {
 		if ties := in.tieProblems(ServicesAmong(v.State, v.disputedServices())); len(ties) > 0 {

@@ -276,6 +276,8 @@ type ClusterHealth struct {
 	Advice      []string `json:"advice,omitempty" doc:"What could be better about this node, and is no trouble."`
 	Decides     bool     `json:"decides" doc:"What is to be decided can be, as far as this node knows."`
 
+	TroubleKinds []rota.TroubleKind `json:"trouble_kinds,omitempty" doc:"The kind of each entry of trouble, in the same order. With undecided or no_quorum, the node cannot decide."`
+
 	AloneSince time.Time `json:"alone_since,omitzero" doc:"Since when this node decides alone; absent: it does not."`
 	AloneFor   []string  `json:"alone_for,omitempty" doc:"With alone_since, if it also writes to publishers without a leader: these, and dns for its own name server."`
 
@@ -288,6 +290,7 @@ type ClusterHealth struct {
 // SetTroubles sets what is wrong with this node and with the others.
 func (h *ClusterHealth) SetTroubles(own, others []rota.Trouble) {
 	h.Trouble, h.Others, h.Troubles = stringsOf(own), stringsOf(others), slices.Concat(own, others)
+	h.TroubleKinds = mapped(own, func(t rota.Trouble) rota.TroubleKind { return t.Kind })
 }
 
 // NameServer is rota's own name server.
@@ -309,7 +312,7 @@ type Proof struct {
 type FreezeView struct {
 	Node    *rota.Freeze `json:"node,omitempty" doc:"This node by itself: it publishes nothing, and its name server's answers stand."`
 	Cluster *rota.Freeze `json:"cluster,omitempty" doc:"The whole cluster: neither verdicts nor time change an answer; what a person says of endpoints and services still does."`
-	Others  []string     `json:"others,omitempty" doc:"The other nodes that are frozen by themselves. Older nodes do not report that."`
+	Others  []string     `json:"others,omitempty" doc:"The other nodes that are frozen by themselves."`
 	Event   uint64       `json:"event,omitempty" doc:"Index of the event that this request became."`
 	Trouble string       `json:"trouble,omitempty" doc:"Why the cluster was not frozen."`
 }

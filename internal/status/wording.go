@@ -90,7 +90,7 @@ func CountLabels(all []ServiceView) string {
 // serverText calls a server by its name and its address, such as "web1.example.net at 192.0.2.1". Commands and keys
 // need the address alone.
 func serverText(e *rota.Endpoint) string {
-	address := rota.AddressText(e.Address, e.Name)
+	address := e.AddressText()
 	if name := serverName(e); name != "" && name != address {
 		return name + " at " + address
 	}

@@ -121,8 +121,7 @@ func appliedEvents(n *node) (out []state.Event) {
 
 func (o *comparedOutage) probe(vantage string, t rota.Target) rota.Observation {
 	if o.cutOff[vantage] {
-		reason := rota.PhaseConnect + ": timeout"
-		return rota.Observation{Status: rota.Down, Class: rota.ClassTimeout, Reason: reason, Took: t.Check.Timeout}
+		return rota.Observation{Status: rota.Down, Class: rota.ClassTimeout, Cause: rota.CauseConnectTimeout, Took: t.Check.Timeout}
 	}
 	if class := o.results[t.Address.String()]; class != rota.ClassOK {
 		return rota.Observation{Status: rota.Down, Class: class}

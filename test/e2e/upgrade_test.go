@@ -150,7 +150,7 @@ func TestUpgradeOfAnEarlyRelease(t *testing.T) {
 func TestGoingBackWithABackup(t *testing.T) {
 	testhelp.Full(t)
 	testhelp.Parallel(t)
-	const releaseWithPreviousFormat = "a0695e4a"
+	const releaseWithPreviousFormat = "a33e1a64"
 	old := buildReleased(t, releaseWithPreviousFormat)
 	n := newNode(t, `
 node: {data_dir: "DATA"}

@@ -104,7 +104,7 @@ func TestAgentReportsItsSite(t *testing.T) {
 			r.Seq = uint64(i + 1)
 			code, text := nodetest.RawCall(t, creds, m, http.MethodPost, "/v1/report", http.Header{
 				"Content-Type": {"application/octet-stream"}, "Rota-Site": {fmt.Sprint("site", i)},
-			}, reportwire.TableOfSet(m.State().TargetSet(), nil).Pack(&r, reportwire.Compact))
+			}, reportwire.TableOfSet(m.State().TargetSet(), nil).Pack(&r))
 			if code != http.StatusNoContent {
 				t.Fatal(code, text)
 			}

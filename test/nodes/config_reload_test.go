@@ -225,7 +225,7 @@ services: {www.example.test: {endpoints: [192.0.2.1], check: load, publish: bind
 			c.Must(lifecycle.WriteJSON(path, had))
 			m.Start()
 			time.Sleep(20 * time.Second)
-			if id := m.State().TargetIDs()[0]; strings.Contains(string(id), rota.ExpectAllRules) != want {
+			if id := m.State().TargetIDs()[0]; strings.Contains(string(id), "all rules") != want {
 				t.Errorf("with %sthe target is %s", keys, id)
 			}
 		})
@@ -255,7 +255,7 @@ services: {www.example.test: {endpoints: [192.0.2.1], checks: [old, written], pu
 		m.Start()
 		time.Sleep(20 * time.Second)
 		for _, target := range m.State().Targets() {
-			if target.Check.OnError != rota.Down {
+			if target.Check.OnError != rota.OnErrorDown {
 				t.Errorf("the target is %s", target.ID)
 			}
 		}

@@ -37,7 +37,7 @@ func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Du
 		plans.refresh(ctx, endpoints.Items)
 		all := true
 		for _, e := range endpoints.Items {
-			who := e.Service + "/" + e.Endpoint.String()
+			who := e.Service + "/" + e.AddressText()
 			if o := e.Override; progress.IsTakenOut(e) {
 				return exitcode.With(exitcode.Held, fmt.Errorf("%s still has the override %s by %s until %s: %s", who, o.Action, o.Author, view.ExpiryText(*o), o.Reason))
 			}

@@ -74,8 +74,7 @@ func (w *healthWatch) review(ctx context.Context, e status.EndpointView, step pr
 	return step
 }
 
-// probe returns an error if an endpoint fails a new probe. If the node cannot probe now, or is too old for the request,
-// its last regular probe counts.
+// probe returns an error if an endpoint fails a new probe. If the node cannot probe now, its last regular probe counts.
 func (w *healthWatch) probe(ctx context.Context, e status.EndpointView) error {
 	if isUnprobed(e) {
 		return nil

@@ -20,7 +20,7 @@ type shutdownScene struct {
 	applicationStops  time.Duration
 	verdictFollows    time.Duration // after the stop
 	isStandby         bool          // no resolver has the address
-	isOlder           bool          // the node lacks the parameter reboot of lists, and the goal passing
+	cannotProbe       bool          // the node refuses the goal passing
 
 	began, drained time.Time
 	events         int
@@ -33,9 +33,8 @@ func (c *shutdownScene) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var order api.OverrideRequest
 	_ = json.NewDecoder(r.Body).Decode(&order)
 	switch {
-	case c.isOlder && (query.Has("reboot") || query.Get("goal") == "passing"):
+	case c.cannotProbe && query.Get("goal") == "passing":
 		w.WriteHeader(http.StatusUnprocessableEntity)
-		fmt.Fprint(w, `{"errors": [{"location": "query.reboot"}]}`)
 	case order.Reboot && now < c.substituteReturns && isDown:
 		fmt.Fprintf(w, `{"left_out": [{"endpoint": %s, "cause": "no_other_endpoint"}]}`, endpoint)
 	case order.Reboot && now < c.substituteReturns:
@@ -73,10 +72,6 @@ func TestLeave(t *testing.T) {
 			scene: shutdownScene{applicationStops: never},
 			takes: 32 * s, events: 1, isDrained: true,
 		},
-		"older node": {
-			scene: shutdownScene{applicationStops: never, isOlder: true},
-			takes: 32 * s, events: 1, isDrained: true,
-		},
 		"the substitute returns": {
 			scene: shutdownScene{substituteReturns: 20 * s, applicationStops: never},
 			takes: 52 * s, events: 1, isDrained: true, says: "waiting for 192.0.2.11 to return from its reboot",
@@ -93,8 +88,8 @@ func TestLeave(t *testing.T) {
 			scene: shutdownScene{substituteReturns: never, verdictFollows: 10 * s},
 			takes: 10 * s, says: "while clients still used it", fails: true,
 		},
-		"the application stops at once, and the node is older": {
-			scene: shutdownScene{verdictFollows: 10 * s, isOlder: true},
+		"the application stops at once, and the node cannot probe now": {
+			scene: shutdownScene{verdictFollows: 10 * s, cannotProbe: true},
 			takes: 32 * s, events: 1, says: "while clients still used it", fails: true,
 		},
 		"the application stops between two regular probes": {

@@ -74,22 +74,7 @@ type getter func(ctx context.Context, path string, query url.Values, out any) er
 func (s Server) endpoints(ctx context.Context, get getter) ([]status.EndpointView, error) {
 	var list api.List[status.EndpointView]
 	err := get(ctx, "/api/v1/endpoints", url.Values{"match": {s.Match}, "reboot": {"true"}}, &list)
-	if refusesReboot(err) {
-		err = get(ctx, "/api/v1/endpoints", url.Values{"match": {s.Match}}, &list)
-	}
 	return list.Items, err
-}
-
-// refusesReboot reports whether an error says that the node does not know the parameter reboot, as release 92ff4be3.
-func refusesReboot(err error) bool {
-	if p, ok := errors.AsType[*client.Problem](err); ok {
-		for _, e := range p.Errors {
-			if e.Location == "query.reboot" {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // leftOutReasons continue a sentence that names some services.

@@ -19,7 +19,7 @@ import (
 type Headline struct {
 	services  []status.ServiceView
 	problems  []status.Problem // the worst first
-	overrides []rota.Override
+	overrides []api.ListedOverride
 	Plans     []api.Plan // what `rota plan` shows below it
 	shown     string     // the command that shows the headline, which must not name itself as the next one
 
@@ -43,7 +43,7 @@ func (h *Headline) word(p *status.Problem) string {
 // its own error, or what it can.
 func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) Headline {
 	h := Headline{shown: shown}
-	var overrides api.List[rota.Override]
+	var overrides api.List[api.ListedOverride]
 	services, problems, err := cl.Status(ctx, name)
 	if err != nil || cl.Get(ctx, "/api/v1/overrides", nil, &overrides) != nil {
 		return h
@@ -52,7 +52,7 @@ func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) He
 	if name == "" {
 		return h
 	}
-	h.overrides = slices.DeleteFunc(h.overrides, func(o rota.Override) bool { return o.Endpoint.Service.Short() != name })
+	h.overrides = slices.DeleteFunc(h.overrides, func(o api.ListedOverride) bool { return o.Endpoint.Service.Short() != name })
 	h.problems = slices.DeleteFunc(h.problems, func(p status.Problem) bool {
 		return p.Scope != status.ScopeCluster && len(affected(&p, h.services)) == 0 // a silent vantage may explain the votes
 	})
@@ -91,7 +91,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 		return s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending" // for a second after each change
 	})
 	overrides := h.overridesOfServices()
-	switch i := slices.IndexFunc(overrides, func(o rota.Override) bool { return o.Action == rota.ActionForceUp }); {
+	switch i := slices.IndexFunc(overrides, func(o api.ListedOverride) bool { return o.Action == rota.ActionForceUp }); {
 	case len(problems) > 0:
 		p := &problems[0]
 		if j := slices.IndexFunc(problems, func(q status.Problem) bool { return q.Kind == "held" }); p.Kind == "degraded" && j >= 0 {
@@ -119,7 +119,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	case len(overrides) > 0:
 		o := &overrides[max(i, 0)] // a forced endpoint may be down
 		concerned = slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool { return s.Service != o.Endpoint.Service.Short() })
-		what, next = overrideText(o), status.EndCommand(o)
+		what, next = overrideText(o), o.EndCommand()
 	default:
 		return
 	}
@@ -168,12 +168,12 @@ func writeFailure(b *strings.Builder, p *status.Problem, word, shown string, hin
 }
 
 // overridesOfServices returns the overrides without those of removed services, which change no answer.
-func (h *Headline) overridesOfServices() []rota.Override {
+func (h *Headline) overridesOfServices() []api.ListedOverride {
 	exists := map[string]bool{}
 	for i := range h.services {
 		exists[h.services[i].Service] = true
 	}
-	return slices.DeleteFunc(slices.Clone(h.overrides), func(o rota.Override) bool { return !exists[o.Endpoint.Service.Short()] })
+	return slices.DeleteFunc(slices.Clone(h.overrides), func(o api.ListedOverride) bool { return !exists[o.Endpoint.Service.Short()] })
 }
 
 // clientsText says what clients of the worst of some services get, and how many more there are. A problem that names no service, such as a missing leader,
@@ -210,12 +210,12 @@ func (h *Headline) clientsText(concerned []status.ServiceView, named bool, clien
 	return text
 }
 
-func overrideText(o *rota.Override) string {
-	return strings.TrimSuffix(fmt.Sprintf("%s by %s until %s: %s", overrideWord(o), o.Author, ExpiryText(*o), o.Reason), ": ")
+func overrideText(o *api.ListedOverride) string {
+	return strings.TrimSuffix(fmt.Sprintf("%s by %s until %s: %s", overrideWord(o), o.Author, ExpiryText(o.Override), o.Reason), ": ")
 }
 
-func overrideWord(o *rota.Override) string {
-	a := o.Endpoint.Address.String()
+func overrideWord(o *api.ListedOverride) string {
+	a := o.AddressText()
 	if o.Match != "" && o.Match != a {
 		a += " of " + o.Match
 	}

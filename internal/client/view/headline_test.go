@@ -71,7 +71,7 @@ func TestStatusOfServiceOnTrial(t *testing.T) {
 func TestOverrideOfRemovedService(t *testing.T) {
 	h := Headline{
 		services:  []status.ServiceView{{Service: "a.example.org", Status: "up"}},
-		overrides: []rota.Override{{Endpoint: rota.EndpointID{Service: "gone.example.org."}, Action: rota.ActionDrain}},
+		overrides: []api.ListedOverride{{Override: rota.Override{Endpoint: rota.EndpointID{Service: "gone.example.org."}, Action: rota.ActionDrain}}},
 	}
 	var b strings.Builder
 	if h.Write(&b, Hints{}); b.Len() > 0 {

@@ -24,7 +24,7 @@ type Overview struct {
 	Services   api.List[status.ServiceView]     `json:"services"`
 	Vantages   status.VantageList               `json:"vantages"`
 	Publishers api.List[status.PublisherStatus] `json:"publishers"`
-	Overrides  api.List[rota.Override]          `json:"overrides"`
+	Overrides  api.List[api.ListedOverride]     `json:"overrides"`
 	Proof      *status.Proof                    `json:"proof,omitempty"`
 	Freeze     status.FreezeView                `json:"freeze"`
 
@@ -72,14 +72,13 @@ func (o *Overview) readNode(ctx context.Context, c *client.Client, brief bool) (
 	if o.Proof, err = c.Proof(ctx); err != nil {
 		return err
 	}
-	o.Failover, err = client.Optional[status.FailoverReport](ctx, c, "/api/v1/readiness", nil)
-	return err
+	return c.Get(ctx, "/api/v1/readiness", nil, &o.Failover)
 }
 
 // MaxListed is the number of services that `rota status` lists.
 const MaxListed = status.BriefListed
 
-// Write writes the overview in the form that scripts know. People get a Glance, unless the node is too old for that.
+// Write writes the overview in the form that scripts know. People get a Glance.
 func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 	first := Headline{services: o.Services.Items, overrides: o.Overrides.Items, problems: o.Problems.Items, shown: "rota status"}
 	first.Write(b, hints)
@@ -159,7 +158,7 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 		}
 	}
 	writeProof(b, o.Proof, now)
-	sameEndpoint := func(x, y rota.Override) bool { return x.Endpoint == y.Endpoint }
+	sameEndpoint := func(x, y api.ListedOverride) bool { return x.Endpoint == y.Endpoint }
 	if n := len(slices.CompactFunc(slices.Clone(o.Overrides.Items), sameEndpoint)); n > 0 {
 		fmt.Fprintf(b, "%s with an override: see `%s`\n", humanize.Count(n, "endpoint"), hints.Command("rota get overrides"))
 	}
@@ -182,8 +181,13 @@ func (o *Overview) writeMaintenance(b *strings.Builder, now time.Time) {
 // every name. They would say that nothing can be decided. `rota cluster status` has all troubles.
 func withoutLackOfLeader(c status.ClusterStatus, problems []status.Problem) *status.ClusterStatus {
 	if status.ProtectsAll(problems) {
-		isUndecided := func(text string) bool { return strings.HasPrefix(text, rota.UndecidedPrefix) }
-		c.Trouble = slices.DeleteFunc(slices.Clone(c.Trouble), isUndecided)
+		var rest []string
+		for i, text := range c.Trouble {
+			if i >= len(c.TroubleKinds) || !c.TroubleKinds[i].Undecided() {
+				rest = append(rest, text)
+			}
+		}
+		c.Trouble = rest
 		c.Others = nil // the problems name the silent nodes, and the troubles of the others
 	}
 	return &c
@@ -251,7 +255,7 @@ func (o *Overview) writeServices(b *strings.Builder, items []status.ServiceView,
 	overrides := map[string][]string{}
 	for _, v := range o.Overrides.Items {
 		name := v.Endpoint.Service.Short()
-		overrides[name] = append(overrides[name], strings.TrimSuffix(fmt.Sprintf("%s: %s by %s: %s", v.Endpoint.Address, humanize.Emphasized(string(v.Action)), v.Author, v.Reason), ": "))
+		overrides[name] = append(overrides[name], strings.TrimSuffix(fmt.Sprintf("%s: %s by %s: %s", v.AddressText(), humanize.Emphasized(string(v.Action)), v.Author, v.Reason), ": "))
 	}
 	type toldNote struct {
 		problem int

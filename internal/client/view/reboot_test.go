@@ -29,7 +29,8 @@ func TestOverviewDuringAReboot(t *testing.T) {
 		"a follower reads no DNS": {held, "standby", []string{"192.0.2.1 (wanted)"}},
 	} {
 		o := Overview{Problems: api.List[status.Problem]{Items: []status.Problem{c.problem}}, Cluster: &status.ClusterStatus{}}
-		o.Cluster.Trouble = []string{rota.UndecidedPrefix + ": there is no leader", "the clock is wrong"}
+		o.Cluster.Trouble = []string{rota.NothingDecided + ": there is no leader", "the clock is wrong"}
+		o.Cluster.TroubleKinds = []rota.TroubleKind{rota.TroubleUndecided, rota.TroubleClock}
 		o.Cluster.Others = []string{"web1 does not answer"}
 		o.Services.Items = []status.ServiceView{{Service: "www.example.org", Status: "up", Answer: []string{"192.0.2.1"}, Blocked: c.blocked}}
 		o.Publishers.Items = []status.PublisherStatus{{Publisher: "bind", Zones: []status.PublishedZone{{Zone: "example.org.", State: "held"}}}}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
@@ -24,13 +25,12 @@ type Glance struct {
 	node Overview // without the services and the problems
 }
 
-// ReadGlance returns nil if the node is too old to have a digest.
+// ReadGlance reads the digest and the status of a node.
 func ReadGlance(ctx context.Context, c *client.Client) (*Glance, error) {
-	digest, err := client.Optional[status.Digest](ctx, c, "/api/v1/digest", nil)
-	if err != nil || digest == nil {
+	g := &Glance{node: Overview{Terminal: true}}
+	if err := c.Get(ctx, "/api/v1/digest", nil, &g.Digest); err != nil {
 		return nil, err
 	}
-	g := &Glance{Digest: digest, node: Overview{Terminal: true}}
 	return g, g.node.readNode(ctx, c, true)
 }
 
@@ -187,7 +187,7 @@ var overrideLabels = map[rota.Action]string{
 }
 
 // overrideCauses returns an entry for each order of a person. One order sets an override in each service of a host.
-func overrideCauses(all []rota.Override) []status.Cause {
+func overrideCauses(all []api.ListedOverride) []status.Cause {
 	type order struct {
 		action                  rota.Action
 		subject, author, reason string
@@ -196,18 +196,18 @@ func overrideCauses(all []rota.Override) []status.Cause {
 	listed := map[order]bool{}
 	for i := range all {
 		o := &all[i]
-		key := order{o.Action, cmp.Or(o.Match, o.Endpoint.String()), o.Author, o.Reason}
+		key := order{o.Action, cmp.Or(o.Match, o.EndpointText()), o.Author, o.Reason}
 		if listed[key] {
 			continue
 		}
 		listed[key] = true
-		details := "Until " + ExpiryText(*o)
+		details := "Until " + ExpiryText(o.Override)
 		if o.Reason != "" {
 			details += ": " + text.Clean(o.Reason)
 		}
 		out = append(out, status.Cause{
 			Label: overrideLabels[o.Action], Level: status.LevelNote, Subject: key.subject, Since: o.Set, By: o.Author,
-			Text: details, Next: status.EndCommand(o), Ends: true,
+			Text: details, Next: o.EndCommand(), Ends: true,
 		})
 	}
 	if more := len(out) - mostOrders; more > 0 {

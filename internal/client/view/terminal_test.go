@@ -82,10 +82,10 @@ func TestDrainOfAHostIsOneEntry(t *testing.T) {
 	g.Digest.Causes = nil
 	for _, entry := range g.Digest.Services {
 		id := rota.EndpointID{Service: rota.Name(entry.Service.Service + "."), Address: netip.MustParseAddr("192.0.2.10")}
-		g.node.Overrides.Items = append(g.node.Overrides.Items, rota.Override{
+		g.node.Overrides.Items = append(g.node.Overrides.Items, api.ListedOverride{Override: rota.Override{
 			Endpoint: id, Match: "192.0.2.10", Action: rota.ActionDrain, Author: "root", Reason: "kernel update",
 			Set: t0.Add(-time.Minute), Expires: t0.Add(time.Hour),
-		})
+		}})
 	}
 	got := written(g)
 	statustest.Mentions(t, got, "drained  192.0.2.10, for 60s, by root", "to end it: rota ready 192.0.2.10")

@@ -547,7 +547,7 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 		v.Members = append(v.Members, x)
 	}
 	if why := ms.WhyUndecided(ms.raft.Status()); why != "" && !undecided {
-		problem("%s: %s", rota.UndecidedPrefix, why)
+		problem("%s: %s", rota.NothingDecided, why)
 	}
 	switch len(leaders) {
 	case 0:

@@ -284,7 +284,7 @@ func (r recordShares) divide(svc *rota.Service, out *history.Answer) {
 // as down only if rota has moved its clients away for that reason.
 func pastHealth(st *state.State, sel *selection.Selection, e *rota.Endpoint) (out history.Answered, since time.Time) {
 	out.Address = e.Address
-	verdict := status.PresentVerdict(st, sel.Service, e)
+	verdict := st.PresentVerdict(sel.Service, e)
 	candidate := sel.Candidate(e.Address)
 	switch {
 	case verdict.Status == rota.Unknown:

@@ -85,6 +85,8 @@ func (p *pastTest) report(vantage, targets string) {
 	for i, x := range targets {
 		o := &rota.Opinion{Target: p.targets[i].ID}
 		switch x {
+		case '-':
+			o = rota.BeforeFirstProbe(o.Target)
 		case 'u':
 			o.Status, o.Class = rota.Up, rota.ClassOK
 		case 'd':

@@ -286,6 +286,7 @@ func (f *fakeCluster) has(name rota.Name, want ...string) func() bool {
 
 func TestKubernetesServiceLife(t *testing.T) {
 	web := publishtest.Service("web.example.test", "192.0.2.1", "192.0.2.2", "2001:db8::1")
+	web.Safety.OnAllDown = rota.OnAllDownWrittenKeep
 	other := publishtest.Service("other.example.test", "192.0.2.1")
 	fakeClusterTest(t, []rota.Service{web, other}, func(t *testing.T, f *fakeCluster, w *publishtest.Source, o publish.Options) {
 		o.Registry = &publish.Registry{} // there are no TXT records

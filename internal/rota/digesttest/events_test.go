@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -173,7 +172,7 @@ func (q *sequence) drawVerdicts() (verdicts []rota.Verdict) {
 		v.Status = pick(q, rota.Draining, rota.Draining, rota.Unknown)
 	}
 	v.Unreachable = v.Status == rota.Down && q.oneIn(2)
-	v.Closed = v.Unreachable && feature.ClosedLeaveInPanic.In(q.format) && !q.oneIn(3)
+	v.Closed = v.Unreachable && !q.oneIn(3)
 	v.Disputed = q.oneIn(5)
 	v.Withdrawn = q.oneIn(4)
 	if len(q.spec.Sites) > 0 && v.Status == rota.Up && q.oneIn(4) {

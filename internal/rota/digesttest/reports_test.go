@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 )
 
 // A vantage remembers what it has found, so that its reports change only a little from one to the next.
@@ -36,10 +37,10 @@ func (q *sequence) changeQuorum(spec *rota.Spec, _ *rota.Service) {
 // changeOpinions lets some or all vantages find another status for some endpoints.
 func (q *sequence) changeOpinions(vantages []*vantage) {
 	up := rota.Opinion{Status: rota.Up, Class: rota.ClassOK, Reason: pick(q, "", "200"), Weight: pick[uint8](q, 0, 0, 20, 70)}
-	down := rota.Opinion{
-		Status: rota.Down, Class: pick(q, rota.ClassTimeout, rota.ClassStatus), Reason: "fails" + pick(q, "", rota.FoundByOthers),
-	}
-	rare := []rota.Opinion{{Status: rota.Draining}, {Class: rota.ClassUnroutable}, {Reason: rota.WithheldReason}}
+	failure := rota.Observation{Class: pick(q, rota.ClassTimeout, rota.ClassStatus), Reason: "fails"}
+	failure = pick(q, failure, explain.AsShared(failure))
+	down := rota.Opinion{Status: rota.Down, Class: failure.Class, Cause: failure.Cause, Reason: failure.Reason}
+	rare := []rota.Opinion{{Status: rota.Draining}, {Class: rota.ClassUnroutable}, *new(rota.Opinion).Withheld()}
 	opinion := pick(q, up, up, up, down, down, pick(q, rare...))
 	opinion.Since = q.now
 	endpoints, unanimous := q.drawEndpoints(), q.oneIn(2)

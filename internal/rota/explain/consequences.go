@@ -2,7 +2,6 @@ package explain
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -66,14 +65,13 @@ func endOfShift(before, after *state.State, x *rota.ClientShift) []Consequence {
 // other endpoint is left, and during a freeze, in which the selection does not know of newer failures.
 func returnedFailures(before, after *state.State, n rota.Name) (out []string) {
 	was, is, endpoints := before.Selection(n), after.Selection(n), after.Service(n).Endpoints
-	isDown := func(id rota.TargetID) bool { return after.Verdict(id).Status == rota.Down }
-	for i, targets := range after.Catalog().RequiredOf(n) {
+	for i := range endpoints {
 		address := endpoints[i].Address
 		old, m := was.Candidate(address), is.Candidate(address)
 		if m == nil || !m.Serves() || old != nil && old.Serves() {
 			continue
 		}
-		if m.Health == rota.Down || after.Frozen() != nil && slices.ContainsFunc(targets, isDown) {
+		if m.Health == rota.Down || after.Frozen() != nil && after.PresentHealth(n, &endpoints[i], m.Health) == rota.Down {
 			out = append(out, address.String())
 		}
 	}

@@ -50,6 +50,16 @@ type EndpointExplanation struct {
 	Share    uint8              `json:"share,omitempty"` // percent of it that counts now, 1 to 99; absent: all of it
 	Override *rota.Override     `json:"override,omitempty"`
 	Checks   []CheckExplanation `json:"checks"`
+
+	Placeholder bool `json:"placeholder,omitempty" doc:"The address is only an id. The endpoint is an alias whose name is not looked up."`
+}
+
+// AddressText is rota.Endpoint.AddressText.
+func (x *EndpointExplanation) AddressText() string {
+	if x.Placeholder {
+		return x.Name.Short()
+	}
+	return x.Address.String()
 }
 
 // CheckExplanation is one check of an endpoint with its verdict.
@@ -171,6 +181,7 @@ func (v *explainedService) explainCandidate(m selection.Candidate) EndpointExpla
 		if v.HasFlattened() { // the selection has multiplied and divided it
 			x.Weight = e.Weight
 		}
+		x.Placeholder = e.OnlyMonitored()
 		x.Name, x.File, x.Node, x.Site, x.Priority = e.Name, e.Labels[rota.FileLabel], e.Labels[rota.NodeLabel], e.Site, e.Priority
 		for _, u := range e.Checks {
 			t := e.Target(u)
@@ -232,18 +243,10 @@ func (v *explainedService) fullReason(m selection.Candidate) string {
 
 // ignoredHealth describes the health of an endpoint now, if it differs from the one that counts.
 func (v *explainedService) ignoredHealth(e *rota.Endpoint, m selection.Candidate, format string) string {
-	if now := v.healthNow(e, m); now != m.Health {
+	if now := v.state.PresentHealth(v.Name, e, m.Health); now != m.Health {
 		return fmt.Sprintf(format, now)
 	}
 	return ""
-}
-
-// healthNow returns the health of an endpoint by the newest verdicts.
-func (v *explainedService) healthNow(e *rota.Endpoint, m selection.Candidate) rota.Status {
-	if now, onTrial, ok := v.state.DecidingVerdict(v.Name, e); ok && !onTrial && now.Status != rota.Unknown {
-		return now.Status
-	}
-	return m.Health
 }
 
 // asks says what is asked of which address, for people.
@@ -314,7 +317,7 @@ func (v *explainedService) upForThisNode(p *selection.FamilyPick) int {
 		own.Candidates = slices.Clone(p.Candidates)
 		for i, m := range own.Candidates {
 			if e := v.ByAddress.Find(m.Address); e != nil && m.Health == rota.Up {
-				own.Candidates[i].Health = v.healthNow(e, m)
+				own.Candidates[i].Health = v.state.PresentHealth(v.Name, e, m.Health)
 			}
 		}
 	}
@@ -562,8 +565,9 @@ func (v *explainedService) describeMissing(m selection.Candidate) string {
 	return ""
 }
 
-// describeChanges says for each endpoint that differs between two picks why it was added or removed. v may be nil.
-func (v *explainedService) describeChanges(p, q *selection.FamilyPick) []string {
+// describeChanges says for each endpoint that differs between two picks why it was added or removed. was is the
+// service of p. Both services may be nil.
+func (v *explainedService) describeChanges(was *rota.Service, p, q *selection.FamilyPick) []string {
 	if v == nil {
 		return []string{"the service is no longer configured"}
 	}
@@ -581,12 +585,12 @@ func (v *explainedService) describeChanges(p, q *selection.FamilyPick) []string 
 			old = &selection.Candidate{Step: selection.StepEligible}
 		}
 		if old.Serves() != m.Serves() || (old.Step == selection.StepKept) != (m.Step == selection.StepKept) || fell(old, &m) {
-			out = append(out, rota.AddressText(m.Address, m.Alias)+" "+v.describeCandidate(m))
+			out = append(out, addressText(v.Service, m)+" "+v.describeCandidate(m))
 		}
 	}
 	for _, m := range p.Candidates {
 		if m.Serves() && after.Find(m.Address) == nil {
-			out = append(out, rota.AddressText(m.Address, m.Alias)+" "+v.whyAbsent())
+			out = append(out, addressText(was, m)+" "+v.whyAbsent())
 		}
 	}
 	return out
@@ -651,4 +655,14 @@ func panicAdvice(v *rota.Service, p *selection.FamilyPick) string {
 		return ""
 	}
 	return fmt.Sprintf("; `%s` ends the panic; %s", selection.DrainDead(v.Name.Short()), key)
+}
+
+// addressText is rota.Endpoint.AddressText for a candidate of a service.
+func addressText(v *rota.Service, m selection.Candidate) string {
+	if m.IsAlias() && v != nil {
+		if e := v.Endpoint(m.Address); e != nil {
+			return e.AddressText()
+		}
+	}
+	return m.Address.String()
 }

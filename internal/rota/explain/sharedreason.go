@@ -4,11 +4,19 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// SharedReason returns the reason of a vote that follows from the failed connections of other targets. It names none of
-// these targets, so that reports and verdicts can store it once for all names of a server.
-func SharedReason(failure string) string { return failure + rota.FoundByOthers }
+// foundByOthers ends the reason of a vote with rota.CauseFoundByOthers. It names none of the other targets, so that
+// reports and verdicts can store the reason once for all names of a server.
+const foundByOthers = " (found by other checks of this address and port)"
 
-// FailureOf returns the reason of a vote, whichever check has found the failure. Use it to group votes by their cause.
-func FailureOf(v rota.Vote) string { return strings.TrimSuffix(v.Reason, rota.FoundByOthers) }
+// AsShared returns a failure as one that follows from the failed connections of other targets.
+func AsShared(failure rota.Observation) rota.Observation {
+	failure.Cause |= rota.CauseFoundByOthers
+	failure.Reason = text.CleanReason("%s%s", failure.Reason, foundByOthers)
+	return failure
+}
+
+// FailureOf returns the reason of a vote, whichever check has found the failure. Use it to group votes for people.
+func FailureOf(v rota.Vote) string { return strings.TrimSuffix(v.Reason, foundByOthers) }

@@ -43,7 +43,7 @@ func Transitions(prev, next *state.State) []Transition {
 			if sameAddresses && p.Mode == q.Mode && (shift == nil || len(after) == 0) {
 				continue
 			}
-			why := explained(next, n).describeChanges(p, q)
+			why := explained(next, n).describeChanges(prev.Service(n), p, q)
 			if shift != nil {
 				why = append(why, shift.Summary())
 			}

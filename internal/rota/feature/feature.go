@@ -12,17 +12,8 @@ package feature
 // Feature is a rule that nodes follow only if all of them know it. Its value is the first format that has it.
 type Feature int
 
-// ReportedPrimaries lets a node tell the next leader to which endpoints it has moved a service with expect_up.
-const ReportedPrimaries Feature = 12
-
-// OwnStandbys lets a person's order at a node without a leader use a standby that only this node finds up.
-const OwnStandbys Feature = 12
-
-// ClosedLeaveInPanic takes endpoints that accept no connection out of a panic's answer: see rota.Verdict.Closed.
-const ClosedLeaveInPanic Feature = 12
-
-// DeadIPv6Leaves removes the AAAA records of a name whose IPv6 endpoints are all down while IPv4 works.
-const DeadIPv6Leaves Feature = 12
+// VoteCauses lets events and snapshots carry rota.Vote.Cause. Before, only the reason of a stored vote tells its cause.
+const VoteCauses Feature = 13
 
 // In reports whether a format has the feature.
 func (f Feature) In(format int) bool { return format >= int(f) }

@@ -50,7 +50,7 @@ func (b *Ballot) Judge(targets []rota.TargetID) []rota.Verdict {
 		votes, count := b.votesOn(id, buffer)
 		verdict, differs := b.verdictOn(id, votes, &count)
 		if differs {
-			verdict.Votes = votesToStore(votes)
+			verdict.Votes = b.votesToStore(votes)
 			changed = append(changed, verdict)
 		}
 		if b.disputes != nil {
@@ -67,7 +67,7 @@ func (b *Ballot) verdictOn(id rota.TargetID, votes []rota.Vote, count *Count) (n
 	next, differs = decide(count.Quorum, last, count.Votes, count.Voices, b.now)
 	next.Withdrawn = b.isWithdrawn(last, next)
 	next.Starting = b.isStarting(last, next, *count)
-	next.Closed = b.isClosed(last, next, *count)
+	next.Closed = isClosed(last, next, *count)
 	next.UnreachableFrom = b.unreachableFrom(&next, votes)
 	if b.state.IsLocal() && next.Status == rota.Up { // The vote of this node alone cannot end a dispute.
 		next.Disputed = b.state.Committed().Verdict(id).Disputed
@@ -104,7 +104,7 @@ func (b *Ballot) votesOn(id rota.TargetID, buffer []rota.Vote) ([]rota.Vote, Cou
 
 // votesToStore copies the votes for a verdict, without the times of ordinary successes. Most healthy targets then have
 // identical votes, and can share them in memory.
-func votesToStore(votes []rota.Vote) []rota.Vote {
+func (b *Ballot) votesToStore(votes []rota.Vote) []rota.Vote {
 	stored := slices.Clone(votes)
 	for i := range stored {
 		vote := &stored[i]
@@ -112,5 +112,5 @@ func votesToStore(votes []rota.Vote) []rota.Vote {
 			vote.Since = time.Time{}
 		}
 	}
-	return stored
+	return b.state.VotesToStore(stored)
 }

@@ -38,7 +38,7 @@ func Unconfirmed(s *state.State, n rota.Name, since time.Time, confirmed func(ro
 	}
 	var out []netip.Addr
 	for i, targets := range s.Catalog().RequiredOf(n) {
-		if v.Endpoints[i].FollowsTarget() {
+		if v.Endpoints[i].FollowsTarget {
 			continue // Nobody probes it, so no report would ever confirm it.
 		}
 		a := v.Endpoints[i].Address

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -30,8 +29,8 @@ func (b *Ballot) Count(id rota.TargetID) Count {
 func (b *Ballot) CountVantages() Count {
 	votes := make([]rota.Vote, len(b.vantages))
 	for i, v := range b.vantages {
-		votes[i] = rota.Vote{Vantage: v.Name, Site: v.Site, Reason: v.whyNoVote}
-		if v.whyNoVote == "" {
+		votes[i] = rota.Vote{Vantage: v.Name, Site: v.Site, Cause: v.cause, Reason: v.whyNoVote}
+		if v.canVote() {
 			votes[i].Status = rota.Up
 		}
 	}
@@ -71,15 +70,9 @@ func (c Count) applyDynamicQuorum(sites *rota.SiteMap) Count {
 // cannotVote reports whether a vote is missing for a known reason. It is false for a vantage that has merely not
 // reported yet, because the first report to reach a new leader would otherwise decide alone.
 func cannotVote(v rota.Vote) bool {
-	switch {
-	case v.Status != rota.Unknown:
-		return false
-	case v.Class == rota.ClassNone: // There is no result of a probe, so only the reason tells why.
-		return v.Reason == OutOfContactReason || strings.HasPrefix(v.Reason, abstainsPrefix)
-	}
-	// The probe has failed because of the vantage itself. A cancelled probe does not show that the vantage is unable to
-	// vote.
-	return v.Class.OwnFailure() && v.Class != rota.ClassCancelled
+	// A cancelled probe does not show that the vantage is unable to vote.
+	failsByItself := v.Class.OwnFailure() && v.Class != rota.ClassCancelled
+	return v.Status == rota.Unknown && (failsByItself || v.Cause.Has(rota.CauseOutOfContact|rota.CauseAbstains))
 }
 
 // withoutRegionalFailure removes the votes of a region if only that region finds the target down, and most other

@@ -82,7 +82,7 @@ func (timers disputeTimers) due(b *Ballot) (verdicts []rota.Verdict, next time.T
 		if !b.state.TargetSet().Has(id) || !b.changesMark(v, c) {
 			continue
 		}
-		v.Disputed, v.Votes = !v.Disputed, votesToStore(votes)
+		v.Disputed, v.Votes = !v.Disputed, b.votesToStore(votes)
 		v.Need, _ = c.Needed(c.Voices)
 		verdicts = append(verdicts, v)
 	}

@@ -98,7 +98,7 @@ func (r *loadRun) report(loads ...float64) {
 		}
 	}
 	table := reportwire.TableOf(targets)
-	r.last = mustUnpack(r.T, &reportwire.Unpacker{}, table, table.Pack(sent, reportwire.Plain), r.now)
+	r.last = mustUnpack(r.T, &reportwire.Unpacker{}, table, table.Pack(sent), r.now)
 	events, _ := r.leader.Next(r.state, []*rota.Report{r.last}, r.now, r.now)
 	for _, e := range events {
 		r.apply(e)

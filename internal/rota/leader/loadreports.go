@@ -15,7 +15,7 @@ type LoadReports struct{ vantages, agent []*rota.Report }
 func NewLoadReports(s *state.State, reports []*rota.Report, now time.Time) (out LoadReports) {
 	votes := map[string]bool{}
 	for _, v := range newVoters(s.SpecWithoutServices(), reports, now, false) {
-		votes[v.Name] = v.whyNoVote == ""
+		votes[v.Name] = v.canVote()
 	}
 	for _, r := range reports {
 		if r.Vantage == rota.OwnAgent {

@@ -49,5 +49,5 @@ func (b *Ballot) hasJustStarted(id rota.TargetID) bool {
 
 // awaitsFirstReport reports whether a node has not yet told this leader whether it is starting.
 func (b *Ballot) awaitsFirstReport() bool {
-	return slices.ContainsFunc(b.vantages, func(v voter) bool { return !v.Agent && v.whyNoVote == silentReason })
+	return slices.ContainsFunc(b.vantages, func(v voter) bool { return !v.Agent && v.cause == rota.CauseSilent })
 }

@@ -32,7 +32,7 @@ func votingState(tb testing.TB, n int) (*state.State, []*rota.Report) {
 	for _, v := range spec.Vantages {
 		r := statetest.UpReport(reportwire.TableOfSet(s.TargetSet(), nil).Targets())
 		r.Vantage = v.Name
-		got, err := new(reportwire.Unpacker).Unpack(reportwire.TableOfSet(s.TargetSet(), nil), reportwire.TableOfSet(s.TargetSet(), nil).Pack(r, reportwire.Compact), statetest.Epoch)
+		got, err := new(reportwire.Unpacker).Unpack(reportwire.TableOfSet(s.TargetSet(), nil), reportwire.TableOfSet(s.TargetSet(), nil).Pack(r), statetest.Epoch)
 		if err != nil {
 			tb.Fatal(err)
 		}
@@ -96,7 +96,7 @@ func TestJudgeAndCompareVantagesCountLikeVotes(t *testing.T) {
 				want = rota.Draining
 			}
 			v, moved := changed[id]
-			if moved != (want != s.Verdict(id).Status) || moved && (v.Status != want || !slices.Equal(v.Votes, votes)) {
+			if moved != (want != s.Verdict(id).Status) || moved && (v.Status != want || !slices.Equal(v.Votes, s.VotesToStore(votes))) {
 				t.Fatalf("%d up, %d down, was %v: judged %+v", up, down, s.Verdict(id).Status, v)
 			}
 			if up > 0 && down > 0 {

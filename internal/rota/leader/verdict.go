@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // decide returns the verdict that follows from the votes, and whether it differs from the last verdict.
@@ -63,11 +62,11 @@ func agreedFailure(q rota.Quorum, was bool, votes []rota.Vote, need int, isOfKin
 
 func findsUnreachable(v rota.Vote) bool { return v.Class.Unreachable() }
 
-func findsClosed(v rota.Vote) bool { return rota.IsClosed(v.Class, v.Reason) }
+func findsClosed(v rota.Vote) bool { return rota.IsClosed(v.Class, v.Cause) }
 
 // isClosed returns Verdict.Closed for the next verdict.
-func (b *Ballot) isClosed(last, next rota.Verdict, c Count) bool {
-	if next.Status != rota.Down || !feature.ClosedLeaveInPanic.In(b.state.Format()) {
+func isClosed(last, next rota.Verdict, c Count) bool {
+	if next.Status != rota.Down {
 		return false
 	}
 	need, err := c.Needed(c.Voices)

@@ -11,17 +11,22 @@ import (
 // voter is a vantage together with the opinions from its report.
 type voter struct {
 	rota.Vantage
-	opinions  []*rota.Opinion // sorted by target
-	whyNoVote string          // empty if the vantage can vote
-	cursor    int             // the position in opinions at which the next lookup begins
+	opinions []*rota.Opinion // sorted by target
+	absence
+	cursor int // the position in opinions at which the next lookup begins
 }
 
-// These reasons explain why a vote is missing. Verdicts store the texts, and cannotVote recognizes the first two, so
-// do not reword them.
+// absence says why a vantage cannot vote. It is zero if the vantage can.
+type absence struct {
+	cause     rota.VoteCause
+	whyNoVote string // for people
+}
+
+func (a absence) canVote() bool { return a.cause == 0 }
+
+// The reasons of missing votes.
 const (
 	OutOfContactReason = "out of contact"
-	abstainsPrefix     = "abstains: "
-	silentReason       = "silent" // the vantage has not reported to this leader
 	agentSilentReason  = "nothing was said"
 )
 
@@ -37,8 +42,8 @@ func newVoters(spec rota.Spec, reports []*rota.Report, now time.Time, decidesAlo
 	voters := make([]voter, 0, len(spec.Vantages))
 	for _, vantage := range spec.Vantages {
 		report := reportOf[vantage.Name]
-		v := voter{Vantage: vantage, whyNoVote: whyNoVote(report, spec.Quorum, now, decidesAlone)}
-		if v.whyNoVote == "" {
+		v := voter{Vantage: vantage, absence: absenceOf(report, spec.Quorum, now, decidesAlone)}
+		if v.canVote() {
 			v.opinions = report.Opinions
 		}
 		voters = append(voters, v)
@@ -47,34 +52,35 @@ func newVoters(spec rota.Spec, reports []*rota.Report, now time.Time, decidesAlo
 	return voters
 }
 
-// whyNoVote returns why a vantage with this report cannot vote, or an empty string if it can.
-func whyNoVote(report *rota.Report, q rota.Quorum, now time.Time, decidesAlone bool) string {
+// absenceOf returns why a vantage with this report cannot vote.
+func absenceOf(report *rota.Report, q rota.Quorum, now time.Time, decidesAlone bool) absence {
+	outOfContact := absence{rota.CauseOutOfContact, OutOfContactReason}
 	if report == nil {
 		if decidesAlone {
-			return OutOfContactReason
+			return outOfContact
 		}
-		return silentReason
+		return absence{rota.CauseSilent, "silent"}
 	}
 	maxAge := maxReportAge(q)
 	expired := now.Sub(report.At) > maxAge
 	switch {
 	case report.OutOfContact && (q.Dynamic || expired): // With a fixed quorum, the last report counts until it expires.
-		return OutOfContactReason
+		return outOfContact
 	case expired:
-		return "report is older than " + maxAge.String()
+		return absence{rota.CauseExpired, "report is older than " + maxAge.String()}
 	case report.Abstain != "":
-		return abstainsPrefix + report.Abstain
+		return absence{rota.CauseAbstains, "abstains: " + report.Abstain}
 	}
-	return ""
+	return absence{}
 }
 
 // newAgentVoter returns the voter for the targets whose health is reported by the endpoint's own agent.
 func newAgentVoter(reports []*rota.Report) voter {
-	agent := voter{Vantage: rota.Vantage{Name: rota.OwnAgent}, whyNoVote: agentSilentReason}
+	agent := voter{Vantage: rota.Vantage{Name: rota.OwnAgent}, absence: absence{rota.CauseSilent, agentSilentReason}}
 	for _, r := range reports {
 		if r != nil && r.Vantage == rota.OwnAgent {
 			agent.opinions = r.Opinions
-			agent.whyNoVote = ""
+			agent.absence = absence{}
 		}
 	}
 	return agent
@@ -97,24 +103,24 @@ func (v *voter) opinion(id rota.TargetID) *rota.Opinion {
 
 func compareTarget(o *rota.Opinion, id rota.TargetID) int { return cmp.Compare(o.Target, id) }
 
-// vote returns the voter's vote on a target. A missing vote has the status Unknown, and a reason.
+// vote returns the voter's vote on a target. A missing vote has the status Unknown, and a cause.
 func (v *voter) vote(id rota.TargetID) rota.Vote {
-	vote := rota.Vote{Vantage: v.Name, Site: v.Site, Reason: v.whyNoVote}
-	if v.whyNoVote != "" {
+	vote := rota.Vote{Vantage: v.Name, Site: v.Site, Cause: v.cause, Reason: v.whyNoVote}
+	if !v.canVote() {
 		return vote
 	}
 	opinion := v.opinion(id)
 	if opinion == nil {
-		vote.Reason = rota.NotProbedReason
+		vote.Cause, vote.Reason = rota.CauseNotProbed, rota.NotProbedReason
 		if v.Name == rota.OwnAgent {
-			vote.Reason = agentSilentReason
+			vote.Cause, vote.Reason = rota.CauseSilent, agentSilentReason
 		}
 		return vote
 	}
 	if opinion.Status <= rota.Draining { // A status that this release does not know counts as Unknown.
 		vote.Status = opinion.Status
 	}
-	vote.Class = opinion.Class
+	vote.Class, vote.Cause = opinion.Class, opinion.Cause
 	vote.Weight = opinion.Weight
 
 	// Reports lose detail when they are packed for the network: a success loses its reason and its time, and other times

@@ -27,6 +27,7 @@ type FailedConnects struct {
 
 	// The result of the last failure.
 	Class  rota.Class
+	Cause  rota.VoteCause
 	Reason string
 }
 
@@ -79,6 +80,7 @@ func (p *ClosedPort) Add(c Connect, a *Allowance) {
 	f.began = min(f.began, c.Began)
 	f.last = c.Ended
 	f.Class = c.Result.Class
+	f.Cause = c.Result.Cause
 	f.Reason = c.Result.Reason
 }
 

@@ -40,7 +40,7 @@ func (s *service) familiesByRecord(counts func(position int) bool) map[selection
 	for i, e := range s.endpoints {
 		switch {
 		case !counts(i):
-		case e.Alias && e.Address == rota.Placeholder(e.Name): // its addresses are not looked up either
+		case e.OnlyMonitored(): // its addresses are not looked up either
 			out[recordOf(e.Endpoint)] = ipv4 | ipv6
 		default:
 			out[recordOf(e.Endpoint)] |= familyOf(e.Address)
@@ -55,7 +55,7 @@ func (s *service) familiesInUse() (byPlace []families) {
 	for _, e := range s.endpoints {
 		// An alias stays in the answer while its IPv6 addresses are down, and its clients then use only IPv4.
 		isAvoided := e.Alias && e.Address.Is6() && e.health == rota.Down
-		if e.Address != rota.Placeholder(e.Name) && !isAvoided {
+		if !e.OnlyMonitored() && !isAvoided {
 			known[recordOf(e.Endpoint)] |= familyOf(e.Address)
 		}
 	}

@@ -125,9 +125,9 @@ func (c check) failsOnSilence() bool {
 	case rota.KindAgent:
 		return c.downIfSilent
 	case rota.KindAgentCheck:
-		return c.Check.OnError == rota.Down
+		return c.Check.FailsOnError()
 	case rota.KindNodeExporter:
-		return !c.Check.NoPing || c.Check.OnError == rota.Down
+		return !c.Check.NoPing || c.Check.FailsOnError()
 	}
 	return !c.Check.UnknownIfSilent
 }

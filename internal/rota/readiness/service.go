@@ -67,7 +67,7 @@ func (j *Judge) newService(v *rota.Service) (*service, bool) {
 // followsItsTarget reports whether an endpoint of a service goes down together with another name of rota. Package kube
 // does that only for an alias that competes with other endpoints.
 func followsItsTarget(v *rota.Service, e *rota.Endpoint) bool {
-	return e.FollowsTarget() && len(v.Endpoints) > 1
+	return e.FollowsTarget && len(v.Endpoints) > 1
 }
 
 // withFallibleAliases returns a service in which the selection lets such aliases fail. They have no check while they are up,
@@ -78,7 +78,7 @@ func withFallibleAliases(v *rota.Service) *rota.Service {
 		if followsItsTarget(v, &v.ByName[i]) {
 			out = new(*out)
 			out.ByName = slices.Clone(out.ByName)
-			out.ByName[i].Checks = []rota.Use{{Check: &rota.Check{Name: rota.CheckOfTarget, Kind: rota.KindAgent}}}
+			out.ByName[i].CountConditions(rota.ConditionsOfTarget, rota.Timing{})
 		}
 	}
 	return out

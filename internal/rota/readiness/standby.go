@@ -40,7 +40,7 @@ func (s *service) judgeStandbys() {
 	if len(stuck) > 0 {
 		s.add(s.noStandby(stuck, len(stuck) == len(tried)))
 	}
-	unchecked := func(e endpoint) bool { return !e.answered && len(e.checks) == 0 && !e.FollowsTarget() }
+	unchecked := func(e endpoint) bool { return !e.answered && len(e.checks) == 0 && !e.FollowsTarget }
 	if slices.ContainsFunc(s.endpoints, unchecked) {
 		s.add(notTried(rota.ConditionStandby, "", "a standby has no required check, so rota does not know whether it works"))
 	}
@@ -202,7 +202,7 @@ func (s *service) moves(before state.Supposed, lost []bool) bool {
 			needed = s.inUse[min(place, len(s.inUse)-1)]
 		}
 		// By default, a dead AAAA record leaves, and its clients follow the A record.
-		if needed&ipv4 != 0 && s.Safety.OnAllDown == rota.OnAllDownKeep && !s.HasAliases() {
+		if needed&ipv4 != 0 && s.Safety.LeavesOutDeadIPv6() && !s.HasAliases() {
 			needed = ipv4
 		}
 		if !serves(answer, working, needed) {

@@ -24,7 +24,7 @@ func BenchmarkPack(b *testing.B) {
 				var packed []byte
 				b.ReportAllocs()
 				for b.Loop() {
-					packed = table.Pack(r, Compact)
+					packed = table.Pack(r)
 				}
 				b.ReportMetric(float64(len(packed)), "B/report")
 			})
@@ -38,11 +38,11 @@ func BenchmarkUnpack5(b *testing.B) {
 	for _, n := range []int{1_000, 100_000} {
 		table := testTable(n)
 		r := statetest.UpReport(table.Targets())
-		whole := table.Pack(r, Compact)
+		whole := table.Pack(r)
 		moved := *r
 		moved.Opinions = append([]*rota.Opinion(nil), r.Opinions...)
 		moved.Opinions[n/2] = &rota.Opinion{Target: table.ids[n/2], Status: rota.Down, Class: rota.ClassTimeout, Reason: "no answer", Since: statetest.Epoch}
-		other := table.Pack(&moved, Compact)
+		other := table.Pack(&moved)
 		for _, c := range []struct {
 			name  string
 			packs [2][]byte
@@ -81,11 +81,11 @@ func BenchmarkOpinionBytes5(b *testing.B) {
 	const n = 100_000
 	table := testTable(n)
 	r := statetest.UpReport(table.Targets())
-	up := table.Pack(r, Compact)
+	up := table.Pack(r)
 	for i := 0; i < n; i += 100 {
 		r.Opinions[i] = &rota.Opinion{Target: table.ids[i], Status: rota.Down, Class: rota.ClassTimeout, Reason: "no answer", Since: statetest.Epoch}
 	}
-	some := table.Pack(r, Compact)
+	some := table.Pack(r)
 	for _, c := range []struct {
 		name string
 		b    []byte

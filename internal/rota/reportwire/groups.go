@@ -52,8 +52,8 @@ type placedOpinion struct {
 	*rota.Opinion
 }
 
-// appendCompact adds the opinions in the format Compact, in at most room bytes. found is the number of targets with an opinion.
-func (t *Table) appendCompact(b []byte, r *rota.Report, room int) (_ []byte, found int) {
+// appendCompact adds the opinions in the format Compact, in at most room bytes. Its results are those of appendPlain.
+func (t *Table) appendCompact(b []byte, r *rota.Report, room int) (_, causes []byte, found int) {
 	p := groupPacker{numbers: make([]uint8, len(t.ids))}
 	found = p.groupByStatus(t, r)
 	p.listWeightsIfSmaller(t, r)
@@ -68,7 +68,9 @@ func (t *Table) appendCompact(b []byte, r *rota.Report, room int) (_ []byte, fou
 	if b = p.details.appendTo(b); len(p.weights) > 0 {
 		b = appendField(b, fieldWeights, p.weights)
 	}
-	return appendField(appendField(b, fieldGroups, groups), fieldGroupNumbers, packBits(p.numbers, groupBits(len(p.groups)))), found
+	b = appendField(b, fieldGroups, groups)
+	b = appendField(b, fieldGroupNumbers, packBits(p.numbers, groupBits(len(p.groups))))
+	return b, p.details.causes, found
 }
 
 // groupByStatus makes a group for each status and weight, and notes the opinions with details. It returns the number of targets with an opinion.
@@ -156,7 +158,7 @@ func (p *groupPacker) addAllDetails(room int) bool {
 type reasonCount struct {
 	opinionGroup
 	count   int
-	ofClass *reasonCount // counts all with the same class; nil: this one does
+	ofClass *reasonCount // counts all with the same class and cause; nil: this one does
 	largest int          // of a class: the count of its most frequent reason
 	number  uint8        // of its group; 0: it has none
 }
@@ -200,7 +202,7 @@ func (p *groupPacker) addRareDetails(countOf []*reasonCount) {
 		}
 		if p.details.room = room - kept; !p.details.add(o.place, o.Opinion) && needsClass(c) {
 			p.details.room = room
-			p.details.add(o.place, &rota.Opinion{Class: o.Class, Reason: rota.NotToldReason})
+			p.details.add(o.place, &rota.Opinion{Class: o.Class, Cause: o.Cause, Reason: rota.NotToldReason})
 		}
 	}
 }
@@ -220,7 +222,7 @@ func (p *groupPacker) countReasons() (countOf, frequent []*reasonCount) {
 	countOf = make([]*reasonCount, len(p.withDetails))
 	for i, o := range p.withDetails {
 		g := p.groups[p.numbers[o.place]]
-		g.why = reasonText{o.Class, o.Reason}
+		g.why = reasonOf(o.Opinion)
 		c := countIn(byReason, g)
 		if c.ofClass == nil {
 			g.why.reason = rota.NotToldReason

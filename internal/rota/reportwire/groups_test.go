@@ -86,7 +86,7 @@ func TestSizeOfReportsOnManyTargets(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := reportWith(table, c.opinion)
-			b := table.Pack(r, Compact)
+			b := table.Pack(r)
 			got := mustUnpack(t, new(Unpacker), table, b, statetest.Epoch)
 			classes, reasons, times := compareOpinions(t, r, got)
 			t.Logf("%d bytes with %d classes, %d reasons and %d times", len(b), classes, reasons, times)
@@ -155,7 +155,7 @@ func TestRandomReportsOnManyTargets(t *testing.T) {
 				}
 				return o
 			})
-			b := table.Pack(r, Compact)
+			b := table.Pack(r)
 			if len(b) > compactLimit(n) {
 				t.Fatalf("%d bytes for %d targets", len(b), n)
 			}
@@ -168,11 +168,19 @@ func TestRandomReportsOnManyTargets(t *testing.T) {
 			}
 			r.Seq, r.Times = 1, nil
 			first, _ := parsePacked(b)
-			if again, _ := parsePacked(table.Pack(r, Compact)); !bytes.Equal(first.body, again.body) {
+			if again, _ := parsePacked(table.Pack(r)); !bytes.Equal(first.body, again.body) {
 				t.Fatal("equal opinions have different bytes")
 			}
 		}
 	}
+}
+
+// packAs packs a report on a large table in either format.
+func packAs(table *Table, r *rota.Report, format Format) []byte {
+	if format == Plain {
+		return table.pack(r, Plain, MaxPacked)
+	}
+	return table.Pack(r)
 }
 
 // With few failures both formats say the same, also about targets without an opinion, and a receiver may get them in any order.
@@ -180,16 +188,16 @@ func TestFormatsOfReportsSayTheSame(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
 	table := testTable(largeTable + 3)
 	var u Unpacker
-	for _, format := range []Format{0, Compact, Compact + 1, Plain, Compact} {
+	for _, format := range []Format{Plain, Compact, Plain, Compact} {
 		r := randomReport(rng, table, 0.02)
-		b := table.Pack(r, format)
-		if got, want := Format(b[len(packMagic)]), min(max(format, Plain), Compact); got != want {
-			t.Errorf("format %d for a receiver of format %d", got, format)
+		b := packAs(table, r, format)
+		if got := Format(b[len(packMagic)]); got != format {
+			t.Errorf("the report has format %d, want %d", got, format)
 		}
 		same(t, table, r, mustUnpack(t, &u, table, b, statetest.Epoch))
 	}
 	small := testTable(largeTable)
-	if b := small.Pack(statetest.UpReport(small.Targets()), Compact); Format(b[len(packMagic)]) != Plain {
+	if b := small.Pack(statetest.UpReport(small.Targets())); Format(b[len(packMagic)]) != Plain {
 		t.Error("a small table has the compact format")
 	}
 }
@@ -203,7 +211,7 @@ func TestSinceInGroups(t *testing.T) {
 				return failedAt(i, rota.ClassTimeout, "no answer")
 			}
 			return rota.Opinion{Status: rota.Up, Class: rota.ClassOK}
-		}), Compact)
+		}))
 	}
 	var u Unpacker
 	few := mustUnpack(t, &u, table, downUpTo(10), statetest.Epoch.Add(time.Minute))
@@ -229,7 +237,7 @@ func TestProbeTimesBesideManyWeights(t *testing.T) {
 	var u Unpacker
 	for range len(r.Times) / minTimesInReport {
 		r.Seq++
-		if slices.Equal(mustUnpack(t, &u, table, table.Pack(r, Compact), statetest.Epoch).Times, r.Times) {
+		if slices.Equal(mustUnpack(t, &u, table, table.Pack(r), statetest.Epoch).Times, r.Times) {
 			return
 		}
 	}

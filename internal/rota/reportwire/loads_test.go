@@ -13,9 +13,9 @@ import (
 func TestLoadsChangeNoOpinion(t *testing.T) {
 	table, u := testTable(300), &Unpacker{}
 	r := statetest.UpReport(table.Targets())
-	first := mustUnpack(t, u, table, table.Pack(r, Plain), time.Time{})
+	first := mustUnpack(t, u, table, table.Pack(r), time.Time{})
 	r.Times, r.Loads = []rota.ProbeTime{3}, []rota.Measurement{{Target: table.ids[0], Rule: 0, Load: 0}, {Target: table.ids[0], Rule: 31, Load: 2.5}, {Target: table.ids[299], Rule: 1, Load: 1e9}}
-	if got := mustUnpack(t, u, table, table.Pack(r, Plain), time.Time{}); !reflect.DeepEqual(got.Loads, r.Loads) || &got.Opinions[0] != &first.Opinions[0] {
+	if got := mustUnpack(t, u, table, table.Pack(r), time.Time{}); !reflect.DeepEqual(got.Loads, r.Loads) || &got.Opinions[0] != &first.Opinions[0] {
 		t.Errorf("loads %v, or new opinions", got.Loads)
 	}
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Format is a format of packed reports. 0 means Plain.
+// Format is a format of packed reports.
 type Format int
 
 // Formats of packed reports.
 const (
-	Plain   Format = 1 // all versions read it
+	Plain   Format = 1 // for small tables, and for those that are too large for Compact
 	Compact Format = 2 // for large tables; its size has a low limit, also if all targets fail
 )
 
@@ -33,6 +33,8 @@ const (
 // (from 1; 0: none), plus one if a time follows; and the time of the opinion's last change as a varint: milliseconds since the
 // time before it in the report (the first: since 1970). fieldWeights has the weights, in percent, of targets that are up, in ascending order:
 // a uvarint, the number of targets skipped, and one byte.
+//
+// fieldCauses has one byte for each entry of fieldReasons: its rota.VoteCause.
 //
 // Compact has fieldGroups and fieldGroupNumbers instead of fieldStatus. fieldGroups has for each group of equal opinions three
 // uvarints: status, weight and the number of the reason (0: none). fieldGroupNumbers has for each target of the table the number of its group, from 0, in as
@@ -57,6 +59,7 @@ const (
 	fieldWeights      = 21
 	fieldGroups       = 22
 	fieldGroupNumbers = 23
+	fieldCauses       = 24
 	fieldEnd          = 127 // the last field, empty; without it the report is incomplete
 )
 
@@ -79,13 +82,16 @@ var (
 	ErrTable  = errors.New("the report is for an old list of targets: fetch the targets and send a new report")
 )
 
-// Pack encodes the report for a receiver that reads formats up to newest. It has the status of every target of the table, and the class, reason and time of
-// those that are not simply up, as far as they fit. Opinions on targets outside the table are left out.
-func (t *Table) Pack(r *rota.Report, newest Format) []byte {
-	format, limit := Plain, MaxPacked
-	if newest >= Compact && len(t.ids) > largeTable && len(t.ids) <= maxCompactTargets {
-		format, limit = Compact, compactLimit(len(t.ids))
+// Pack encodes the report. It has the status of every target of the table, and the class, reason and time of those that
+// are not simply up, as far as they fit. Opinions on targets outside the table are left out.
+func (t *Table) Pack(r *rota.Report) []byte {
+	if len(t.ids) > largeTable && len(t.ids) <= maxCompactTargets {
+		return t.pack(r, Compact, compactLimit(len(t.ids)))
 	}
+	return t.pack(r, Plain, MaxPacked)
+}
+
+func (t *Table) pack(r *rota.Report, format Format, limit int) []byte {
 	b := append(make([]byte, 0, 128+len(t.ids)/4), packMagic...)
 	b = appendField(append(b, byte(format)), fieldVantage, []byte(r.Vantage))
 	b = appendField(b, fieldIncarnation, binary.AppendUvarint(nil, r.Incarnation))
@@ -102,11 +108,15 @@ func (t *Table) Pack(r *rota.Report, newest Format) []byte {
 		b = appendField(b, fieldAbstain, []byte(text.CleanReason("%s", r.Abstain)))
 	}
 	var found int
+	var causes []byte
 	if format == Compact {
 		// The room must not depend on the numbers in the header: equal opinions have equal bytes.
-		b, found = t.appendCompact(b, r, limit-len(r.Vantage)-(len(b)-header)-fieldOverhead)
+		b, causes, found = t.appendCompact(b, r, limit-len(r.Vantage)-(len(b)-header)-fieldOverhead)
 	} else {
-		b, found = t.appendPlain(b, r)
+		b, causes, found = t.appendPlain(b, r)
+	}
+	if len(causes) > 0 {
+		b = appendField(b, fieldCauses, causes)
 	}
 	b = appendField(b, fieldEnd, nil)
 	sameTargets := found == len(t.ids) && found == len(r.Opinions)
@@ -124,8 +134,8 @@ func appendField(b []byte, tag byte, payload []byte) []byte {
 	return append(binary.AppendUvarint(append(b, tag), uint64(len(payload))), payload...)
 }
 
-// appendPlain adds the opinions in the format Plain. found is the number of targets with an opinion.
-func (t *Table) appendPlain(b []byte, r *rota.Report) (_ []byte, found int) {
+// appendPlain adds the opinions in the format Plain. It also returns fieldCauses, and the number of targets with an opinion.
+func (t *Table) appendPlain(b []byte, r *rota.Report) (_, causes []byte, found int) {
 	status, weighted := make([]byte, (len(t.ids)+3)/4), false
 	p := detailPacker{room: MaxPacked}
 	t.eachOpinion(r, 0, len(t.ids), func(i, j int) {
@@ -142,11 +152,11 @@ func (t *Table) appendPlain(b []byte, r *rota.Report) (_ []byte, found int) {
 	})
 	b = p.appendTo(appendField(b, fieldStatus, status))
 	if weighted {
-		if weights, _ := t.weights(r, min(maxWeights, MaxPacked-len(b)-fieldOverhead)); len(weights) > 0 {
+		if weights, _ := t.weights(r, min(maxWeights, MaxPacked-len(b)-len(p.causes)-fieldOverhead)); len(weights) > 0 {
 			b = appendField(b, fieldWeights, weights)
 		}
 	}
-	return b, found
+	return b, p.causes, found
 }
 
 // weights packs the weights of targets that are up, in at most this many bytes, and reports whether all fit.
@@ -173,25 +183,29 @@ func (t *Table) weights(r *rota.Report, most int) (out []byte, all bool) {
 	return out, true
 }
 
-// reasonText is a class and a reason, which many targets may share.
+// reasonText is a class, a cause and a reason, which many targets may share.
 type reasonText struct {
 	class  rota.Class
 	reason string
+	cause  rota.VoteCause
 }
+
+func reasonOf(o *rota.Opinion) reasonText { return reasonText{o.Class, o.Reason, o.Cause} }
 
 // cleaned returns the texts as a receiver accepts them.
 func (w reasonText) cleaned() reasonText {
-	return reasonText{knownClass(string(w.class)), text.CleanReason("%s", w.reason)}
+	return reasonText{knownClass(string(w.class)), text.CleanReason("%s", w.reason), w.cause}
 }
 
 // hasDetails reports whether a packed report has more to say than the status and the weight.
 func hasDetails(o *rota.Opinion) bool { return !rota.PlainlyUp(o.Status, o.Class) && !o.NotProbed() }
 
-// detailPacker makes fieldReasons and fieldDetails.
+// detailPacker makes fieldReasons, fieldCauses and fieldDetails.
 type detailPacker struct {
-	room          int                   // bytes for both
+	room          int                   // bytes for all three
 	reasons       map[reasonText]uint64 // numbers, from 1
 	text, details []byte
+	causes        []byte
 	next          int // the target after the last one with details
 	since         int64
 }
@@ -200,14 +214,16 @@ type detailPacker struct {
 const maxDetail = 3 * binary.MaxVarintLen64
 
 // free returns how many bytes are left if one more entry of fieldDetails is added.
-func (p *detailPacker) free() int { return p.room - len(p.text) - len(p.details) - maxDetail }
+func (p *detailPacker) free() int {
+	return p.room - len(p.text) - len(p.causes) - len(p.details) - maxDetail
+}
 
 // add adds the details of the opinion on the target at position i, and reports whether they fit.
 func (p *detailPacker) add(i int, o *rota.Opinion) bool {
 	if p.free() < 0 || len(p.details) > maxDetails-maxDetail {
 		return false
 	}
-	number, fits := p.reasonNumber(reasonText{o.Class, o.Reason}.cleaned())
+	number, fits := p.reasonNumber(reasonOf(o).cleaned())
 	if !fits {
 		return false
 	}
@@ -226,14 +242,14 @@ func (p *detailPacker) add(i int, o *rota.Opinion) bool {
 	return true
 }
 
-// reasonNumber returns the number of a reason, and false if there is no room for its text. If there are too many, it uses the class without the reason.
+// reasonNumber returns the number of a reason, and false if there is no room for its text. If there are too many, it leaves out only the text.
 func (p *detailPacker) reasonNumber(w reasonText) (number uint64, fits bool) {
-	const lengths = 4 // bytes, of both texts
+	const lengths = 5 // bytes for the lengths of both texts, and for the cause
 	switch number = p.reasons[w]; {
 	case number != 0 || w == reasonText{}:
 		return number, true
 	case w.reason != "" && (len(p.reasons) >= maxReasons-64 || len(p.text) > maxReasonBytes-16<<10):
-		return p.reasonNumber(reasonText{class: w.class})
+		return p.reasonNumber(reasonText{class: w.class, cause: w.cause})
 	case len(p.reasons) == maxReasons:
 		return 0, true
 	case len(w.class)+len(w.reason)+lengths > p.free():
@@ -242,6 +258,7 @@ func (p *detailPacker) reasonNumber(w reasonText) (number uint64, fits bool) {
 	for _, s := range []string{string(w.class), w.reason} {
 		p.text = append(binary.AppendUvarint(p.text, uint64(len(s))), s...)
 	}
+	p.causes = append(p.causes, byte(w.cause))
 	if p.reasons == nil {
 		p.reasons = map[reasonText]uint64{}
 	}

@@ -107,7 +107,7 @@ func TestPackedReportsArriveWhole(t *testing.T) {
 		var u Unpacker
 		for range 50 {
 			r := randomReport(rng, table, rng.Float64())
-			b := table.Pack(r, Compact)
+			b := table.Pack(r)
 			same(t, table, r, mustUnpack(t, new(Unpacker), table, b, statetest.Epoch))
 			// The result is the same if other reports were read before.
 			same(t, table, r, mustUnpack(t, &u, table, b, statetest.Epoch))
@@ -121,7 +121,7 @@ func TestEqualOpinionsKeepTheirPointers(t *testing.T) {
 	table := testTable(1000)
 	var u Unpacker
 	r := randomReport(rng, table, 0.3)
-	last := mustUnpack(t, &u, table, table.Pack(r, Compact), statetest.Epoch)
+	last := mustUnpack(t, &u, table, table.Pack(r), statetest.Epoch)
 	for range 100 {
 		next := *r
 		next.Seq++
@@ -138,7 +138,7 @@ func TestEqualOpinionsKeepTheirPointers(t *testing.T) {
 			next.Opinions[k] = &o
 			moved[o.Target] = true
 		}
-		got := mustUnpack(t, &u, table, table.Pack(&next, Compact), statetest.Epoch.Add(time.Minute))
+		got := mustUnpack(t, &u, table, table.Pack(&next), statetest.Epoch.Add(time.Minute))
 		same(t, table, &next, got)
 		for i, o := range got.Opinions {
 			if (o != last.Opinions[i]) != moved[o.Target] {
@@ -158,7 +158,7 @@ func TestUpSince(t *testing.T) {
 	var u Unpacker
 	say := func(at time.Duration, s rota.Status) *rota.Opinion {
 		r := &rota.Report{Vantage: "a", Seq: 1, Opinions: []*rota.Opinion{{Target: table.ids[0], Status: s, Class: rota.ClassOK, Since: statetest.Epoch.Add(at - time.Second)}}}
-		return mustUnpack(t, &u, table, table.Pack(r, Compact), statetest.Epoch.Add(at)).Opinions[0]
+		return mustUnpack(t, &u, table, table.Pack(r), statetest.Epoch.Add(at)).Opinions[0]
 	}
 	if o := say(0, rota.Up); !o.Since.IsZero() || o != &table.plain[0] {
 		t.Errorf("up from the start: %+v", o)
@@ -197,7 +197,7 @@ func TestUnpackedReportsGiveTheSameVerdicts(t *testing.T) {
 				o.Class, o.Reason, o.Since = rota.ClassOK, "status 200", at // a packed report has only the class
 			}
 		}
-		packed := mustUnpack(t, &u, table, table.Pack(r, Compact), at)
+		packed := mustUnpack(t, &u, table, table.Pack(r), at)
 		got, want := leader.NewBallot(s, []*rota.Report{r}, at).Judge(table.Targets()), leader.NewBallot(s, []*rota.Report{packed}, at).Judge(table.Targets())
 		if id := table.Targets()[i%len(table.Targets())]; !reflect.DeepEqual(withoutTimesOfSuccess(leader.NewBallot(s, []*rota.Report{r}, at).Votes(id)), withoutTimesOfSuccess(leader.NewBallot(s, []*rota.Report{packed}, at).Votes(id))) {
 			t.Fatalf("report %d: the votes on %s differ", i, id)
@@ -225,8 +225,8 @@ func TestTablesChange(t *testing.T) {
 	}
 	var u Unpacker
 	down := &rota.Opinion{Target: "c", Status: rota.Down, Class: rota.ClassRefused, Reason: "refused", Since: statetest.Epoch}
-	first := mustUnpack(t, &u, a, a.Pack(&rota.Report{Vantage: "x", Seq: 1, Opinions: []*rota.Opinion{down}}, Compact), statetest.Epoch)
-	packed := b.Pack(&rota.Report{Vantage: "x", Seq: 2, Opinions: []*rota.Opinion{down}}, Compact)
+	first := mustUnpack(t, &u, a, a.Pack(&rota.Report{Vantage: "x", Seq: 1, Opinions: []*rota.Opinion{down}}), statetest.Epoch)
+	packed := b.Pack(&rota.Report{Vantage: "x", Seq: 2, Opinions: []*rota.Opinion{down}})
 	if _, err := u.Unpack(a, packed, statetest.Epoch); !errors.Is(err, ErrTable) {
 		t.Fatalf("a report of another table: %v", err)
 	}
@@ -306,7 +306,7 @@ func TestHostileReports(t *testing.T) {
 	if _, err := new(Unpacker).Unpack(table, with(), statetest.Epoch); err != nil {
 		t.Fatal(err)
 	}
-	whole := table.Pack(randomReport(rand.New(rand.NewPCG(5, 6)), table, 1), Compact)
+	whole := table.Pack(randomReport(rand.New(rand.NewPCG(5, 6)), table, 1))
 	for name, b := range map[string][]byte{
 		"nothing":                         nil,
 		"another thing":                   []byte("{\"vantage\": \"x\"}"),
@@ -382,7 +382,7 @@ func TestReportsOfEverythingUnusual(t *testing.T) {
 			r.Opinions[i] = &rota.Opinion{Target: r.Opinions[i].Target, Status: rota.Up, Class: rota.ClassStatus, Reason: r.Opinions[i].Reason, Since: statetest.Epoch, Weight: uint8(1 + i%100)}
 		}
 	}
-	b := table.Pack(r, Plain)
+	b := packAs(table, r, Plain)
 	if len(b) > MaxPacked {
 		t.Fatalf("%d bytes", len(b))
 	}
@@ -400,10 +400,10 @@ func FuzzUnpack(f *testing.F) {
 	rng := rand.New(rand.NewPCG(7, 8))
 	for i := range 8 {
 		r := randomReport(rng, table, float64(i)/8)
-		f.Add(table.Pack(r, Plain))
+		f.Add(table.Pack(r))
 		header := assembleCompact(table)
-		compact, _ := table.appendCompact(header[:len(header)-2], r, 100<<(2*i)) // Pack does not use this format for so few targets
-		f.Add(appendField(compact, fieldEnd, nil))
+		compact, causes, _ := table.appendCompact(header[:len(header)-2], r, 100<<(2*i)) // Pack does not use this format for so few targets
+		f.Add(appendField(appendField(compact, fieldCauses, causes), fieldEnd, nil))
 	}
 	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, fieldTable, table.mark[:], fieldStatus, []byte{0x57, 1, 1}, fieldDetails, uv(1, 0), fieldWeights, []byte{1, 50, 0, 255}))
 	f.Add(assemble(fieldVantage, "x", fieldSeq, 9, 9, "?", fieldTable, table.mark[:], fieldStatus, []byte{1, 2, 3}, fieldDetails, uv(1, 0)))
@@ -411,7 +411,7 @@ func FuzzUnpack(f *testing.F) {
 	f.Add(assembleCompact(table, fieldReasons, "\x07timeout\x04slow", fieldDetails, uv(1, 2), fieldGroups, uv(1, 50, 0, 2, 0, 1, 3, 0, 0), fieldGroupNumbers, []byte{0x24, 0x11, 2}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var u Unpacker
-		if _, err := u.Unpack(table, table.Pack(statetest.UpReport(table.Targets()), Compact), statetest.Epoch); err != nil {
+		if _, err := u.Unpack(table, table.Pack(statetest.UpReport(table.Targets())), statetest.Epoch); err != nil {
 			t.Fatal(err)
 		}
 		r, err := u.Unpack(table, b, statetest.Epoch.Add(time.Minute))
@@ -434,7 +434,7 @@ func FuzzUnpack(f *testing.F) {
 			}
 		}
 		// A received report can be packed again without a difference.
-		again, err := new(Unpacker).Unpack(table, table.Pack(r, Compact), statetest.Epoch)
+		again, err := new(Unpacker).Unpack(table, table.Pack(r), statetest.Epoch)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -39,7 +39,7 @@ func TestProbeTimesArriveWhole(t *testing.T) {
 		var before *rota.Report
 		for range 50 {
 			r := timedReport(rng, table)
-			got := mustUnpack(t, &u, table, table.Pack(r, Compact), statetest.Epoch)
+			got := mustUnpack(t, &u, table, table.Pack(r), statetest.Epoch)
 			same(t, table, r, got)
 			var changed []rota.TargetID
 			for _, id := range table.Targets() {
@@ -65,7 +65,7 @@ func TestProbeTimesAreOptional(t *testing.T) {
 	timed := statetest.UpReport(table.Targets())
 	plain := *timed
 	timed.Times = slices.Repeat([]rota.ProbeTime{9, 12}, 500)
-	with, without := table.Pack(timed, Compact), table.Pack(&plain, Compact)
+	with, without := table.Pack(timed), table.Pack(&plain)
 	at := slices.Index(with, fieldTimes)
 	size, n := binary.Uvarint(with[at+1:])
 	if got := slices.Delete(slices.Clone(with), at, at+1+n+int(size)); !slices.Equal(got, without) {
@@ -81,7 +81,7 @@ func TestProbeTimesAreOptional(t *testing.T) {
 		t.Error("only the times are missing, but other opinions arrived")
 	}
 	timed.Times = slices.Repeat([]rota.ProbeTime{9}, 1000)
-	if more := len(table.Pack(timed, Compact)) - len(without); more > 8 {
+	if more := len(table.Pack(timed)) - len(without); more > 8 {
 		t.Errorf("1000 equal times need %d bytes", more)
 	}
 }
@@ -90,7 +90,7 @@ func TestInvalidProbeTimes(t *testing.T) {
 	table := testTable(3)
 	r := statetest.UpReport(table.Targets())
 	r.Times = []rota.ProbeTime{1, 2, 3}
-	good := table.Pack(r, Compact)
+	good := table.Pack(r)
 	at := slices.Index(good, fieldTimes) + 2
 	for name, change := range map[string]func(b []byte){
 		"too many":   func(b []byte) { b[at], b[at+1] = 1|moreTimes, 2 },
@@ -124,7 +124,7 @@ func TestProbeTimesOfManyTargets(t *testing.T) {
 	var u Unpacker
 	send := func(table *Table) *rota.Report {
 		r.Seq++
-		b := table.Pack(r, Compact)
+		b := table.Pack(r)
 		if len(b) > 64<<10 {
 			t.Errorf("report %d has %d bytes", r.Seq, len(b))
 		}
@@ -154,7 +154,7 @@ func TestProbeTimesOfManyTargets(t *testing.T) {
 	if got := send(smaller); !slices.Equal(got.Times, r.Times[10:]) {
 		t.Error("with another table, targets lose their times or get those of others")
 	}
-	late := mustUnpack(t, &u, smaller, smaller.Pack(r, Compact), statetest.Epoch.Add(time.Hour))
+	late := mustUnpack(t, &u, smaller, smaller.Pack(r), statetest.Epoch.Add(time.Hour))
 	if known := len(slices.DeleteFunc(slices.Clone(late.Times), func(x rota.ProbeTime) bool { return x == 0 })); known == 0 || known > timesInReport {
 		t.Errorf("after a long pause %d times are known, want only those of the new report", known)
 	}

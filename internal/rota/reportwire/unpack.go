@@ -31,6 +31,7 @@ type packed struct {
 	abstain string
 	status  []byte
 	reasons []byte
+	causes  []byte // nil in the reports of releases before format 13
 	details []byte
 	weights []byte
 
@@ -102,6 +103,8 @@ func parsePacked(b []byte) (p packed, err error) {
 			p.status = payload
 		case fieldReasons:
 			p.reasons, whole = payload, len(payload) <= maxReasonBytes
+		case fieldCauses:
+			p.causes = payload
 		case fieldDetails:
 			p.details, whole = payload, len(payload) <= maxDetails
 		case fieldWeights:
@@ -229,7 +232,16 @@ func (p *packed) readReasons() ([]reasonText, error) {
 		if len(reasons) > maxReasons {
 			return nil, fmt.Errorf("%w: more than %d reasons", ErrReport, maxReasons)
 		}
-		reasons = append(reasons, reasonText{knownClass(texts[0]), text.CleanReason("%s", texts[1])})
+		w := reasonText{class: rota.Class(texts[0]), reason: texts[1]}.cleaned()
+		switch position := len(reasons) - 1; {
+		case p.causes == nil:
+			w.cause = rota.CauseFromWords(w.class, w.reason)
+		case position < len(p.causes):
+			w.cause = rota.VoteCause(p.causes[position])
+		default:
+			return nil, fmt.Errorf("%w: reason %d has no cause", ErrReport, len(reasons))
+		}
+		reasons = append(reasons, w)
 	}
 	return reasons, nil
 }
@@ -394,7 +406,7 @@ func updatedOpinion(was, plain *rota.Opinion, s rota.Status, d *detail, at time.
 	}
 	switch {
 	case d != nil && d.told:
-		next.Class, next.Reason, next.Since = d.why.class, d.why.reason, d.since
+		next.Class, next.Cause, next.Reason, next.Since = d.why.class, d.why.cause, d.why.reason, d.since
 		if d.ofGroup {
 			next.Since = seenSince(was, s, at)
 		}
@@ -404,7 +416,7 @@ func updatedOpinion(was, plain *rota.Opinion, s rota.Status, d *detail, at time.
 			return plain
 		}
 	case s == rota.Unknown:
-		next.Reason = rota.NotProbedReason
+		next.Cause, next.Reason = rota.CauseNotProbed, rota.NotProbedReason
 	default:
 		next.Reason, next.Since = rota.NotToldReason, seenSince(was, s, at)
 	}

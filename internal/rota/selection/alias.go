@@ -72,23 +72,18 @@ func joinAddresses(e *rota.Endpoint, addresses []EndpointState) EndpointState {
 // probes for some minutes those that the owner has taken out, unless all others fail. IPv6 counts only if no IPv4 address has a verdict, because clients fall back to IPv4.
 func aliasHealth(addresses []EndpointState, from []string) rota.Status {
 	for _, t := range rota.AddressTypes {
-		var c rota.StatusCounts
+		best := rota.Unknown
 		for i := range addresses {
 			switch s := &addresses[i]; {
 			case s.Family != t:
 			case s.isUnreachableFrom(from):
-				c.Down++
+				best = rota.Better(best, rota.Down)
 			default:
-				c.Add(s.Health)
+				best = rota.Better(best, s.Health)
 			}
 		}
-		switch {
-		case c.Up > 0:
-			return rota.Up
-		case c.Draining > 0:
-			return rota.Draining
-		case c.Down > 0:
-			return rota.Down
+		if best != rota.Unknown {
+			return best
 		}
 	}
 	return rota.Unknown

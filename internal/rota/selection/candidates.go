@@ -36,8 +36,7 @@ type Candidate struct {
 
 	Alias rota.Name `json:"alias,omitempty"` // what clients get instead of the address
 
-	StoredCause   Cause `json:"newer_cause,omitempty"` // only in a Snapshot: the cause, if older versions do not know it
-	StoredDispute bool  `json:"disputed,omitempty"`    // only in a Snapshot: the cause is CauseDisputed
+	storedCandidate
 }
 
 // Counts returns the weight that counts now, times 100.

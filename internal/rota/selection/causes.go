@@ -128,20 +128,3 @@ func (c *Cause) UnmarshalText(b []byte) error {
 	*c = Cause(i)
 	return err
 }
-
-// storedAs returns the cause that a snapshot has under the key "cause". See Selection.ToStore.
-func (c Cause) storedAs() Cause {
-	switch c {
-	case CauseReplaced, CauseHandingBack, CauseShiftedTo:
-		return CauseNone
-	case CauseAliasDown:
-		return CauseDown
-	case CauseAwaitsFailback, CauseUnexpected, CauseFartherSite, CauseNoClients, CauseOtherType, CauseShiftedAway:
-		return CauseLowerPriority
-	case CausePending:
-		return CauseWaiting
-	case CauseDisputed:
-		return CauseDelayed
-	}
-	return c
-}

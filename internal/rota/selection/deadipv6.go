@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // Clients prefer IPv6, and do not try IPv4 once a connection succeeds. Suppose that the main server's proxy answers 502,
@@ -12,15 +11,17 @@ import (
 //
 // The rule has no counterpart for IPv4, because many clients cannot use IPv6.
 
-// leaveOutDeadIPv6 empties the IPv6 answer if all its endpoints are down, and the IPv4 answer has an address that is up.
-// The IPv4 answer must already be selected.
+// yieldsToIPv4 reports whether a service leaves out its IPv6 addresses, provided that none of them can serve.
+func yieldsToIPv4(v *rota.Service, ipv6 healthCount, ipv4Works bool) bool {
+	hasFailed := ipv6.down > 0 && ipv6.unknown == 0
+	return v.Safety.LeavesOutDeadIPv6() && hasFailed && ipv4Works
+}
+
+// leaveOutDeadIPv6 empties the IPv6 answer if yieldsToIPv4 says so. The IPv4 answer must already be selected.
 func (c *chooser) leaveOutDeadIPv6() {
-	isDefault := c.service.Safety.OnAllDown == rota.OnAllDownKeep
-	if !isDefault || c.keepsIPv6 || !feature.DeadIPv6Leaves.In(c.Format) {
-		return
+	if !c.keepsIPv6 && c.v6.isDead() {
+		c.v6.joint.yieldsToIPv4 = yieldsToIPv4(c.service, c.v6.count, c.next.V4.publishesWorking())
 	}
-	allAreDown := c.v6.isDead() && c.v6.count.unknown == 0
-	c.v6.joint.yieldsToIPv4 = allAreDown && c.next.V4.publishesWorking()
 }
 
 // publishesWorking reports whether the answer has an endpoint that is up, and is one that publishers write.
@@ -36,26 +37,23 @@ func (s EndpointState) isWorkingIPv6() bool {
 
 // LeavesOutDeadIPv6 reports whether the service has no AAAA records by default, because only IPv4 works.
 func (s *Selection) LeavesOutDeadIPv6(v *rota.Service) bool {
-	return v.Safety.OnAllDown == rota.OnAllDownKeep && s.LostFamily() == rota.FamilyName(rota.TypeAAAA)
+	return v.Safety.LeavesOutDeadIPv6() && s.LostFamily() == rota.FamilyName(rota.TypeAAAA)
 }
 
 // CanLeaveOutIPv6 reports whether clients still get IPv6 addresses, although only IPv4 works according to endpoints.
 // The selection may be nil.
 func (s *Selection) CanLeaveOutIPv6(v *rota.Service, endpoints []EndpointState) bool {
-	if s == nil || v.Safety.OnAllDown != rota.OnAllDownKeep || !s.V6.serves() {
-		return false
-	}
-	var ipv4Works, ipv6Fails bool
+	var ipv4Works bool
+	var ipv6 healthCount
 	for i := range endpoints {
 		switch e := &endpoints[i]; {
 		case e.Override.TakesOut():
 		case e.Family == rota.TypeA:
 			ipv4Works = ipv4Works || e.Health == rota.Up
-		case e.Health != rota.Down:
-			return false
 		default:
-			ipv6Fails = true
+			ipv6.add(e.Health, 1)
 		}
 	}
-	return ipv4Works && ipv6Fails
+	noneCanServe := ipv6.up+ipv6.draining == 0
+	return s != nil && noneCanServe && yieldsToIPv4(v, ipv6, ipv4Works) && s.V6.serves()
 }

@@ -53,7 +53,6 @@ func (in Input) selectForEachPlace(prev *Selection, prevSites *rota.SiteMap) *Se
 type Decision struct {
 	Now      time.Time // During a freeze, the time stays at the beginning of the freeze.
 	Index    uint64    // This is the index of the event that causes the decision.
-	Format   int       // This is the format of events, which says which rules apply: see the package feature.
 	Frozen   bool      // A freeze keeps the health of all endpoints as it is.
 	Local    bool      // This node decides without a leader.
 	Released bool      // A person has allowed publishers to write addresses that were never up.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
@@ -83,7 +82,7 @@ func TestEveryFieldOfSelectionIsPacked(t *testing.T) {
 				return
 			}
 			for i := range v.NumField() { // panics for a new type of field
-				if name := v.Type().Field(i).Name; v.Field(i).CanSet() && !strings.HasPrefix(name, "Stored") { // they are made from the others
+				if v.Field(i).CanSet() { // the stored fields are made from the others
 					fill(v.Field(i))
 				}
 			}

@@ -125,6 +125,7 @@ func TestHoldOfAFamilyWithoutStandby(t *testing.T) {
 	} {
 		for _, families := range []rota.Families{rota.FamiliesSeparate, rota.FamiliesTogether} {
 			v := &rota.Service{Name: "www.example.org.", Safety: rota.DefaultSafety(), Policy: rota.Policy{Families: families, Failback: rota.FailbackManual}}
+			v.Safety.OnAllDown = rota.OnAllDownWrittenKeep // so that only the hold removes a dead IPv6 address
 			var sel *Selection
 			for i, s := range append([]step{{"uuuu", false, "4.1 6.1"}}, steps...) {
 				var all []EndpointState

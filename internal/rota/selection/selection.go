@@ -29,9 +29,7 @@ type Selection struct {
 
 	usual *Selection // see Usual; nil: no shift changes the answer
 
-	// StoredShift is only in a Snapshot, whose other fields then have the usual selection. Its first element is the
-	// shifted selection for all clients, and those of the places follow.
-	StoredShift []PlaceSelection `json:"shifted,omitempty"`
+	storedSelection
 
 	byAddress map[netip.Addr]*Candidate // only with manyEndpoints
 }

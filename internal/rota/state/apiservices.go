@@ -175,6 +175,9 @@ func (a *Added) VersionOf(endpoint string) uint64 {
 func (a *Added) Has(v *rota.Service) bool {
 	own := a.Service
 	dropResolved(&own)
+	if a.OnlyEndpoints() { // It has no settings, but an empty on_all_down is decoded as a written keep.
+		own.Safety = v.Safety
+	}
 	return new(definitions).equal(&own, v)
 }
 

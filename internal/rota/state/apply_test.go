@@ -42,7 +42,7 @@ func TestApplyRefuses(t *testing.T) {
 		}
 		want := s.Snapshot()
 		want.Index = 6
-		if d := cmp.Diff(want, next.Snapshot(), cmp.AllowUnexported(selection.Selection{}),
+		if d := cmp.Diff(want, next.Snapshot(), cmp.AllowUnexported(selection.Selection{}, selection.Candidate{}),
 			cmpopts.EquateComparable(netip.Addr{}, (*selection.Selection)(nil))); d != "" {
 			t.Errorf("%s changed more than the index:\n%s", e.Kind, d)
 		}

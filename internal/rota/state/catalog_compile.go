@@ -314,9 +314,18 @@ type edit struct {
 	gone    []rota.TargetID // targets that no service has any more
 }
 
+// sortedByName returns the services in the order of their names. It sorts only a copy.
+func sortedByName(services []rota.Service) []rota.Service {
+	byName := func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) }
+	if slices.IsSortedFunc(services, byName) {
+		return services
+	}
+	return slices.SortedFunc(slices.Values(services), byName)
+}
+
 // pack returns a spec in little memory. What has the same definition as before, or is new and as in known, takes no new memory.
 func (c *Catalog) pack(s rota.Spec, known ServiceList) (configuration, error) {
-	services := rota.Complete(s.Services)
+	services := sortedByName(s.Services)
 	if len(services) > 0 { // an empty list and none are stored as different texts
 		s.Services = nil
 	}
@@ -327,7 +336,7 @@ func (c *Catalog) pack(s rota.Spec, known ServiceList) (configuration, error) {
 	packed := make([]immutable.Replacement[packedService], len(services))
 	before := immutable.First(c.configured)
 	for i := range services {
-		v := &services[i]
+		v := new(storedService(services[i]))
 		was := before.Item()
 		for was != nil && was.name < v.Name {
 			before.Next()

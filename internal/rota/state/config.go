@@ -255,9 +255,9 @@ func (r Revision) edited(x *SpecEdit) (configuration, error) {
 	}
 	var b servicePacker
 	by := make([]immutable.Replacement[packedService], 0, len(x.Services)+len(x.Gone))
-	services := rota.Complete(x.Services)
+	services := sortedByName(x.Services)
 	for i := range services {
-		v := &services[i]
+		v := new(storedService(services[i]))
 		if i > 0 && services[i-1].Name == v.Name {
 			out.twice = append(out.twice, v.Name)
 		}

@@ -131,7 +131,7 @@ func (t *transaction) keepsRecords(was, v *rota.Service) bool {
 func (t *transaction) input(v *rota.Service, endpoints []selection.EndpointState) selection.Input {
 	s := t.state
 	d := selection.Decision{
-		Now: t.now, Index: s.index, Local: s.DecidesAlone(), Format: s.Format(),
+		Now: t.now, Index: s.index, Local: s.DecidesAlone(),
 		Failback: t.failingBack[v.Name], Released: t.releasing[v.Name], Edited: t.respecified[v.Name],
 		KeptHolds: immutable.Value(s.keptHolds, v.Name), FullShift: s.fullShift(v, endpoints),
 		Primaries: t.primaries[v.Name],

@@ -50,9 +50,7 @@ func (t *transaction) discover(d *rota.Discovered) error {
 			return fmt.Errorf("names %s twice", v.Name.Short())
 		}
 		changed[v.Name] = true
-		if v.Safety.MaxChange == (rota.MaxChange{}) {
-			v.Safety.MaxChange = rota.DefaultMaxChange()
-		}
+		v = storedService(v)
 		fresh = append(fresh, DiscoveredService{Source: d.Source, Service: t.withAddresses(v, t.state.resolved), Since: t.state.Catalog().askedSince(d.Source, &v, t.state.index)})
 	}
 	if d.Ended {

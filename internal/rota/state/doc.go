@@ -16,6 +16,6 @@
 //   - What publishers and receivers need: publishers*.go, notifications.go
 //   - The cluster: nodes*.go
 //   - Storing the state, and its format: snapshot.go, backup.go, format.go
-//   - What only opens the data of earlier releases: olddata*.go
+//   - The spellings and rules of stored data: stored_*.go
 //   - Questions about services: changedservices.go, unusualservices.go, whatif.go
 package state

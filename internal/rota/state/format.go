@@ -1,11 +1,9 @@
 package state
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/feature"
@@ -17,17 +15,16 @@ func (s *State) Format() int { return max(s.lead.Format, 1) }
 
 // Format returns the oldest supported format that has everything in the event. See the package feature.
 func (e *Event) Format() int {
-	if e.reportsPromotion() {
-		return int(feature.ReportedPrimaries)
-	}
-	if anyIsClosed(e.Verdicts) || e.Backup != nil && (anyIsClosed(e.Backup.Verdicts) || anyIsClosed(e.Backup.FrozenVerdicts)) {
-		return int(feature.ClosedLeaveInPanic)
+	inBackup := e.Backup != nil && (anyHasCauses(e.Backup.Verdicts) || anyHasCauses(e.Backup.FrozenVerdicts))
+	if anyHasCauses(e.Verdicts) || inBackup {
+		return int(feature.VoteCauses)
 	}
 	return rota.OldestFormat
 }
 
-func anyIsClosed(verdicts []rota.Verdict) bool {
-	return slices.ContainsFunc(verdicts, func(v rota.Verdict) bool { return v.Closed })
+func anyHasCauses(verdicts []rota.Verdict) bool {
+	hasCause := func(v rota.Vote) bool { return v.Cause != 0 }
+	return slices.ContainsFunc(verdicts, func(v rota.Verdict) bool { return slices.ContainsFunc(v.Votes, hasCause) })
 }
 
 // applyLead notes a new leader with its format.
@@ -46,23 +43,4 @@ func (t *transaction) applyLead(next *Lead) error {
 	t.skipLostSerials()
 	t.advanceUnreplicated()
 	return nil
-}
-
-// MarshalJSON writes the type HTTPS by its number.
-func (p Published) MarshalJSON() ([]byte, error) {
-	type plain Published
-	return marshalWithTypeNumbers(plain(p))
-}
-
-// MarshalJSON writes the type HTTPS by its number.
-func (l Leftover) MarshalJSON() ([]byte, error) {
-	type plain Leftover
-	return marshalWithTypeNumbers(plain(l))
-}
-
-// marshalWithTypeNumbers writes the type HTTPS by its number (RFC 3597). That spelling is part of format 11.
-// No text can match, because JSON escapes its quotes.
-func marshalWithTypeNumbers(v any) ([]byte, error) {
-	text, err := json.Marshal(v)
-	return []byte(strings.ReplaceAll(string(text), `"type":"HTTPS"`, `"type":"TYPE65"`)), err
 }

@@ -62,6 +62,7 @@ func (t *transaction) applyVerdict(v rota.Verdict, decided []immutable.Entry[rot
 	if target == nil {
 		return decided // its service was removed from the configuration
 	}
+	v.Votes = StoredVotes(v.Votes, t.state.Format())
 	last, ok := immutable.Get(health.verdicts, v.Target)
 	v.Awaited = ok && v.Status != rota.Up && (last.Awaited || v.Status == rota.Unknown && (last.Status == rota.Down || last.Status == rota.Draining))
 	if ok && v.Status == rota.Unknown {
@@ -168,6 +169,22 @@ func (s *State) DecidingVerdict(n rota.Name, e *rota.Endpoint) (v rota.Verdict, 
 		return v, false, true
 	}
 	return s.Verdict(worst.target), worst.trial, worst.target != ""
+}
+
+// PresentVerdict returns the verdict that says whether an endpoint works now, also during a freeze or under an override.
+// Its status is unknown if the endpoint has no check, or fails only a check that is on trial.
+func (s *State) PresentVerdict(n rota.Name, e *rota.Endpoint) rota.Verdict {
+	verdict, onTrial, _ := s.DecidingVerdict(n, e)
+	if onTrial {
+		verdict.Status = rota.Unknown
+	}
+	return verdict
+}
+
+// PresentHealth returns the health of an endpoint by today's verdicts, or else the health that its selection has. The two
+// differ during a freeze, and on a node that decides alone.
+func (s *State) PresentHealth(n rota.Name, e *rota.Endpoint, selected rota.Status) rota.Status {
+	return cmp.Or(s.PresentVerdict(n, e).Status, selected)
 }
 
 // recovered reports whether one of these targets is up and none is awaited. Use it only if none of them is down, except by checks on trial.

@@ -461,10 +461,12 @@ func (w *scenario) report(args []string) error {
 				o.Status, o.Class, o.Reason = rota.Down, rota.ClassRefused, "connect: refused"
 			case "silent":
 				o.Status, o.Class, o.Reason = rota.Down, rota.ClassTimeout, "connect: not done within 3s"
+				o.Cause = rota.CauseConnectTimeout
 			case "late":
 				o.Status, o.Class, o.Reason = rota.Down, rota.ClassTimeout, "answer: not done within 3s"
 			case "shared":
-				said[t.ID].Reason = explain.SharedReason("refused")
+				shared := explain.AsShared(rota.Observation{Reason: "refused"})
+				o.Cause, o.Reason = shared.Cause, shared.Reason
 			case "starting":
 				r.Starting = append(r.Starting, t.Address)
 			}
@@ -480,7 +482,7 @@ func (w *scenario) report(args []string) error {
 	if w.inbox[r.Vantage] == nil {
 		w.inbox[r.Vantage] = &reportwire.Unpacker{}
 	}
-	r, err := w.inbox[r.Vantage].Unpack(reportwire.TableOfSet(w.state.TargetSet(), nil), reportwire.TableOfSet(w.state.TargetSet(), nil).Pack(r, reportwire.Compact), w.now)
+	r, err := w.inbox[r.Vantage].Unpack(reportwire.TableOfSet(w.state.TargetSet(), nil), reportwire.TableOfSet(w.state.TargetSet(), nil).Pack(r), w.now)
 	if err != nil {
 		return err
 	}

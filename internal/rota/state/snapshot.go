@@ -130,7 +130,7 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 		out.Trials = append(out.Trials, Trial{n, keys})
 	}
 	slices.SortFunc(out.Trials, func(a, b Trial) int { return cmp.Compare(a.Service, b.Service) })
-	lists := LongLists{Verdicts: sortedVerdicts(s.health.verdicts), FrozenVerdicts: sortedVerdicts(s.health.frozenVerdicts)}
+	lists := LongLists{Verdicts: s.verdictsToStore(s.health.verdicts), FrozenVerdicts: s.verdictsToStore(s.health.frozenVerdicts)}
 	if configured := s.Catalog().ConfiguredServices(); configured.Len() > 0 {
 		lists.Services = configured.All()
 	}
@@ -146,13 +146,15 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	return out, lists
 }
 
-func sortedVerdicts(of immutable.Map[rota.TargetID, *rota.Verdict]) iter.Seq[*rota.Verdict] {
+func (s *State) verdictsToStore(of immutable.Map[rota.TargetID, *rota.Verdict]) iter.Seq[*rota.Verdict] {
 	if of.Len() == 0 {
 		return nil
 	}
 	return func(yield func(*rota.Verdict) bool) {
 		for _, id := range sortedKeys(of) {
-			if !yield(new(verdictOn(of, id))) {
+			v := verdictOn(of, id)
+			v.Votes = s.VotesToStore(v.Votes)
+			if !yield(&v) {
 				return
 			}
 		}
@@ -188,7 +190,7 @@ type Restorer struct {
 
 // AddService adds one of Snapshot.Spec.Services.
 func (r *Restorer) AddService(v *rota.Service) {
-	p, err := r.servicePacker.pack(&rota.Complete([]rota.Service{*v})[0], serviceNamed(r.Known.list, v.Name))
+	p, err := r.servicePacker.pack(new(storedService(*v)), serviceNamed(r.Known.list, v.Name))
 	r.services, r.err = append(r.services, immutable.Replacement[packedService]{Item: p}), cmp.Or(r.err, err)
 }
 
@@ -230,8 +232,9 @@ func (r *Restorer) restore(snap *Snapshot) (*State, error) {
 	if r.err != nil {
 		return nil, r.err
 	}
+	r.readStoredVotes(snap.Lead.Format)
 	packed := r.configuration(snap.Spec)
-	snap.Discovered, packed.added = splitAdded(snap.Discovered)
+	snap.Discovered, packed.added = splitAdded(storedDiscovered(snap.Discovered))
 	hosts := resolveClaims(packed, snap.Discovered, hostsOf(snap.Registrations))
 	e, err := compile(noSpec, packed, snap.Discovered, hosts)
 	if err != nil {

@@ -110,6 +110,16 @@ func (s *State) SameServices(o *State) bool { return s.Catalog() == o.Catalog() 
 // Service returns a service by name, or nil. It must not be changed.
 func (s *State) Service(n rota.Name) *rota.Service { return s.Catalog().service(n) }
 
+// PlaceholderName returns the name of an alias whose address is only a rota.Placeholder. It is empty for other endpoints.
+func (s *State) PlaceholderName(id rota.EndpointID) string {
+	if v := s.Service(id.Service); v != nil && v.HasAliases() {
+		if e := v.Endpoint(id.Address); e != nil && e.OnlyMonitored() {
+			return e.AddressText()
+		}
+	}
+	return ""
+}
+
 // Targets returns all targets, sorted by id, or nil before the first configuration. Each call makes them anew.
 func (s *State) Targets() []rota.Target { return s.TargetSet().Targets() }
 

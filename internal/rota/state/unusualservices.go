@@ -181,9 +181,7 @@ func (s *State) CountEndpoints(v *rota.Service, now time.Time) (health rota.Stat
 			}
 			m := all[i]
 			if s.IsLocal() && s.Frozen() == nil && !v.Disabled { // the selection may be the committed one
-				if own, onTrial, _ := s.DecidingVerdict(v.Name, e); own.Status != rota.Unknown && !onTrial {
-					m.Health = own.Status
-				}
+				m.Health = s.PresentHealth(v.Name, e, m.Health)
 			}
 			health.Add(m.Health)
 			health.ExpectedDown += rota.OneIf(expected.Down(&m))

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -136,12 +135,12 @@ func (s *State) ApplyLocally(e Event) (*State, error) {
 func (t *transaction) decidesLocally(v *rota.Service, p *packedService, prev *selection.Selection) ([]selection.EndpointState, bool) {
 	s, automatic := t.state, v.Policy.FailsOverLocally()
 	endpoints := t.endpointStates(p, s.healthFor(v))
-	losesIPv6 := feature.DeadIPv6Leaves.In(s.Format()) && prev.CanLeaveOutIPv6(v, endpoints)
+	losesIPv6 := prev.CanLeaveOutIPv6(v, endpoints)
 	failsOver := automatic && (losesIPv6 || prev.CanFailOver(endpoints) || s.shiftFailsLocally(v, endpoints, prev))
 	if !t.byPerson && !s.DecidedLocally(v.Name) && !failsOver {
 		return nil, false
 	}
-	if !automatic && s.countsOwnStandbys() {
+	if !automatic && s.DecidesAlone() {
 		t.admitOwnStandbys(p, endpoints, prev)
 	}
 	s.local.services = immutable.With(s.local.services, v.Name, struct{}{})

@@ -6,17 +6,12 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // The last leader knew a database's replica as down, because only the primary passes the check. This file has the rules
 // for a replica that is promoted while there is no leader.
-
-func (s *State) countsOwnStandbys() bool {
-	return s.DecidesAlone() && feature.OwnStandbys.In(s.Format())
-}
 
 // admitOwnStandbys is for a service that follows the committed verdicts in a local copy. If a person has sent the
 // clients away, the endpoints that only this node finds up can take them.
@@ -58,7 +53,7 @@ func servesAndIsUp(m selection.Candidate) bool { return m.Serves() && m.Health =
 // upOnThisNode returns the endpoints of a service that a local copy finds up, whatever its selection says. It returns
 // nil for a committed state.
 func (s *State) upOnThisNode(n rota.Name) map[netip.Addr]bool {
-	if !s.countsOwnStandbys() {
+	if !s.DecidesAlone() {
 		return nil
 	}
 	p := serviceNamed(s.Catalog().services, n)
@@ -79,9 +74,6 @@ func (s *State) upOnThisNode(n rota.Name) map[netip.Addr]bool {
 // It ends when they leave that endpoint. A move to a surplus primary that the leader already knew is no promotion: the
 // node may only be cut off from the right one.
 func (s *State) PromotionsSince(before *State, known []Failover) []Failover {
-	if !feature.ReportedPrimaries.In(s.Format()) {
-		return nil
-	}
 	var out []Failover
 	begins := map[rota.Name]bool{}
 	for _, n := range ChangedSelections(before, s) {
@@ -161,13 +153,6 @@ func (t *transaction) learnPromotion(f Failover) {
 	}
 	t.primaries[f.Service] = f.Primaries
 	t.mustDecide(f.Service)
-}
-
-// reportsPromotion reports whether the event, or an order that follows it, has Failover.Primaries.
-func (e *Event) reportsPromotion() bool {
-	isPromotion := func(f Failover) bool { return len(f.Primaries) > 0 }
-	return slices.ContainsFunc(e.Failovers, isPromotion) ||
-		slices.ContainsFunc(e.Following, func(x Event) bool { return x.reportsPromotion() })
 }
 
 // candidatesWhere returns those addresses whose candidate in a selection is wanted. The selection may be nil.

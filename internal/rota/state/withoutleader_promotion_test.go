@@ -2,7 +2,6 @@ package state_test
 
 import (
 	"errors"
-	"net/netip"
 	"testing"
 	"time"
 
@@ -127,15 +126,6 @@ func TestNextLeaderKeepsThePromotedPrimary(t *testing.T) {
 			elect(n)
 			n.commit("verdict "+localStandby+" up", "verdict "+localStandby+" down")
 		}, localMain},
-		"a node is too old": {func(n *localNode) {
-			n.state = &state.State{}
-			if err := n.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: 11}}); err != nil {
-				n.t.Fatal(err)
-			}
-			n.commit("load", "verdict "+localMain+" up", "verdict "+localStandby+" down", "verdict "+localThird+" down")
-			n.followPromotion()
-			elect(n)
-		}, localMain},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newDatabaseNode(t, "", nil)
@@ -167,15 +157,5 @@ func TestNodeThatKeptTheNameReportsNoPromotion(t *testing.T) {
 	n.next(n.state)
 	if n.proposeAll(); n.committedAnswer() != localStandby {
 		t.Errorf("the leader answers %s", n.committedAnswer())
-	}
-}
-
-func TestPromotionNeedsFormat12(t *testing.T) {
-	promotion := state.Event{Kind: state.EventHold, Failovers: []state.Failover{
-		{Service: localName, Primaries: []netip.Addr{netip.MustParseAddr(localStandby)}},
-	}}
-	drain := state.Event{Kind: state.EventOverride, Following: []state.Event{promotion}}
-	if promotion.Format() != 12 || drain.Format() != 12 {
-		t.Errorf("a promotion has the format %d, and %d behind a drain", promotion.Format(), drain.Format())
 	}
 }

@@ -2,11 +2,10 @@ package replay
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -44,7 +43,7 @@ func (r *replay) contacts() []Contact {
 	for _, x := range r.Records {
 		silent := map[string]bool{}
 		for _, v := range x.Event.Verdicts {
-			for _, vote := range v.Votes {
+			for _, vote := range state.StoredVotes(v.Votes, x.Event.Format()) {
 				if vote.Status != rota.Unknown || isAbsent(vote) {
 					silent[vote.Vantage] = vote.Status == rota.Unknown
 				}
@@ -70,7 +69,7 @@ func (r *replay) contacts() []Contact {
 
 // isAbsent reports whether a vote is unknown because of its vantage, not because of the target.
 func isAbsent(v rota.Vote) bool {
-	return v.Class == rota.ClassNone && (v.Reason == "silent" || v.Reason == leader.OutOfContactReason || strings.HasPrefix(v.Reason, "report is older") || strings.HasPrefix(v.Reason, "abstains"))
+	return v.Cause.Has(rota.CauseSilent | rota.CauseExpired | rota.CauseOutOfContact | rota.CauseAbstains)
 }
 
 // causeOf returns a time before the steps that lead to a verdict, but not before a contact that the node has seen itself.

@@ -15,7 +15,6 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/chance"
 )
@@ -98,7 +97,6 @@ func (m *member) outbox(n *cluster.Node) *cluster.Outbox {
 	return &cluster.Outbox{
 		Vantage: on.name, Report: m.eyes.Report, ReportChanged: m.eyes.Changed, Log: m.w.log.With("on", on.address),
 		Table: n.Table, TableChanged: n.Changed,
-		Format: func() reportwire.Format { return reportwire.Compact },
 		Leader: func() string { l, _ := n.Leader(); return l.Address }, LeaderChanged: n.LeaderChanged,
 		Send: func(ctx context.Context, b []byte) error {
 			l, ok := n.Leader()

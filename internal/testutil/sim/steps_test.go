@@ -329,7 +329,7 @@ func (w *simulation) settle() {
 	for _, m := range w.nodes {
 		if s := m.running().State(); s.Index() != st.Index() {
 			w.violated("%s is at event %d, the leader at %d", m.machineState().address, s.Index(), st.Index())
-		} else if d := cmp.Diff(st.Snapshot(), s.Snapshot(), cmp.AllowUnexported(selection.Selection{}),
+		} else if d := cmp.Diff(st.Snapshot(), s.Snapshot(), cmp.AllowUnexported(selection.Selection{}, selection.Candidate{}),
 			cmpopts.EquateComparable(netip.Addr{}, (*selection.Selection)(nil))); d != "" {
 			w.violated("%s holds another state at event %d:\n%s", m.machineState().address, s.Index(), d)
 		}

@@ -3,10 +3,18 @@ package selection
 import (
 	"cmp"
 	"slices"
-	"time"
-
-	"github.com/rota-dns/rota/internal/rota"
 )
+
+// storedCandidate has the fields of a Candidate that are set only in a snapshot.
+type storedCandidate struct {
+	StoredCause   Cause `json:"newer_cause,omitempty"` // the cause, if the key "cause" has another one
+	StoredDispute bool  `json:"disputed,omitempty"`    // the cause is CauseDisputed
+}
+
+// storedSelection has the field of a Selection that is set only in a snapshot. The other fields then have the usual selection.
+type storedSelection struct {
+	StoredShift []PlaceSelection `json:"shifted,omitempty"` // the shifted selection for all clients, and then for each place
+}
 
 // ToStore returns the selection for a snapshot. Newer causes and shifts are stored under keys of their own, which earlier
 // releases ignored. That layout is part of format 11.
@@ -94,34 +102,19 @@ func (s *Selection) withCandidates(change func(Candidate) Candidate) *Selection 
 	return &out
 }
 
-// Restored returns the selection after the event that restores a backup. present is the one before it, or nil.
-func (s *Selection) Restored(at time.Time, index uint64, present *Selection) *Selection {
-	sel := *s.Unpacked()
-	sel.At, sel.Index, sel.byAddress = at, index, nil
-	if present != nil {
-		if sel.keepWithdrawn(present); sel.SameAnswer(present) {
-			sel.At, sel.Index = present.At, present.Index
-		}
+// storedAs returns the cause that a snapshot has under the key "cause". See Selection.ToStore.
+func (c Cause) storedAs() Cause {
+	switch c {
+	case CauseReplaced, CauseHandingBack, CauseShiftedTo:
+		return CauseNone
+	case CauseAliasDown:
+		return CauseDown
+	case CauseAwaitsFailback, CauseUnexpected, CauseFartherSite, CauseNoClients, CauseOtherType, CauseShiftedAway:
+		return CauseLowerPriority
+	case CausePending:
+		return CauseWaiting
+	case CauseDisputed:
+		return CauseDelayed
 	}
-	return &sel
-}
-
-// keepWithdrawn takes over what publishers have to remove: the addresses of a family without endpoints, and the last CNAME.
-func (s *Selection) keepWithdrawn(other *Selection) {
-	if s.IsShifted() {
-		s.usual.keepWithdrawn(other)
-	}
-	for _, t := range rota.AddressTypes {
-		if p := s.Family(t); p.hasNoAnswerYet() && other.Family(t).Mode == ModeWithdrawn {
-			*p = *other.Family(t)
-		}
-	}
-	if !s.Fallback() && len(s.servingAliases()) == 0 {
-		s.LastFallback = cmp.Or(other.LastFallback, s.LastFallback)
-	}
-	for i := range s.Places {
-		place := s.Places[i].selection()
-		place.keepWithdrawn(other.OfPlace(rota.Place(i)))
-		s.Places[i] = place.asPlace()
-	}
+	return c
 }

@@ -108,7 +108,7 @@ func (r Revision) editEvent(rest rota.Spec, services ServiceList) (*Event, error
 }
 
 // EventForNewReading returns the event that puts a configuration in force if it is in force as earlier releases read it:
-// without rota.ExpectAllRules, with unknown as the default of on_error, or without rota.OnAllDownWrittenKeep.
+// without Check.NeedsAllRules, with unknown as the default of on_error, or without rota.OnAllDownWrittenKeep.
 // Otherwise it is nil.
 func (r Revision) EventForNewReading(rest rota.Spec, services ServiceList) (*Event, error) {
 	inForce := r.keysWithNewOnError()
@@ -172,11 +172,11 @@ func hasNewOnError(u rota.Use) bool {
 	}
 	switch u.Check.Kind {
 	case rota.KindNodeExporter:
-		return u.Check.Expect == rota.ExpectAllRules
+		return u.Check.NeedsAllRules
 	case rota.KindExec:
-		return u.Check.Expect == rota.ExpectPluginCodes
+		return u.Check.OnError == rota.OnErrorUnknown
 	case rota.KindAgentCheck:
-		return u.Check.OnError == rota.Down
+		return u.Check.OnError == rota.OnErrorDown
 	}
 	return false
 }
@@ -189,7 +189,7 @@ func withOldOnError(inForce map[string]bool, endpoints ...rota.Endpoint) []rota.
 		for j, u := range out[i].Checks {
 			if hasNewOnError(u) && !inForce[u.Check.Key()] {
 				old := *u.Check
-				old.Expect, old.OnError = "", rota.Unknown
+				old.NeedsAllRules, old.OnError = false, rota.OnErrorDefault
 				out[i].Checks[j].Check = &old
 			}
 		}
