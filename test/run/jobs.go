@@ -32,9 +32,11 @@ type setting struct {
 	race, oneThread bool
 }
 
-// What a test or its helpers call decides the kind of the test.
+// What a test or its helpers call decides the setting of the test.
 var (
 	bubble       = regexp.MustCompile(`^synctest\.Test$`)
+	wholeNodes   = regexp.MustCompile(`^nodetest\.`)
+	longMark     = regexp.MustCompile(`^testhelp\.(Long|Full)$`)
 	otherProgram = regexp.MustCompile(`^testhelp\.(Uses|Root)$`)
 	waiting      = regexp.MustCompile(`^(time\.(Sleep|After)|(net|tls)\.(Listen|Dial).*|httptest\.New.*Server|exec\.Command.*|timeouts\..*)$`)
 )
@@ -60,23 +62,27 @@ func (p *testPackage) jobs(o options) (jobs []job) {
 
 func (p *testPackage) settingOf(test string, o options) setting {
 	reaches := func(name *regexp.Regexp) bool { return p.reaches(test, name, map[string]bool{}) }
-	s := setting{kind: virtualTime, race: p.usesRaceDetector(test, o)}
+	s := setting{kind: virtualTime}
 	hasBubble := reaches(bubble)
 	if reaches(otherProgram) || !hasBubble && reaches(waiting) {
 		s.kind = realTime
 	}
-	// Goroutines in a bubble mostly wake each other, which is cheaper on one thread. In Go 1.26, the race detector can
+	// Goroutines in a bubble mostly wake each other, which is cheaper on one thread. The race detector can
 	// also crash if two threads use the timers of one bubble (golang/go#78156).
 	s.oneThread = hasBubble
+	isLongSimulation := s.kind == virtualTime && reaches(wholeNodes) && reaches(longMark)
+	s.race = p.usesRaceDetector(test, isLongSimulation, o)
 	return s
 }
 
-func (p *testPackage) usesRaceDetector(test string, o options) bool {
+func (p *testPackage) usesRaceDetector(test string, isLongSimulation bool, o options) bool {
 	switch {
 	case slices.Contains(p.calls[test], "testhelp.Race"):
 		return o.full || testhelp.IsRaceAsked()
 	case slices.Contains(p.calls[test], "testhelp.NoRace"), p.noRace:
 		return false
+	case isLongSimulation: // With the detector, these tests would make the full run longer than an hour.
+		return o.nightly
 	}
 	return o.full
 }

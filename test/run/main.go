@@ -2,7 +2,7 @@
 // then runs the tests in virtual time, and then the tests in real time, because busy processors make those fail.
 // At the end it lists the slowest tests, the processor time of each package, and what was left out.
 //
-//	go run ./test/run [-full] [-only virtual|real] [PACKAGE…]
+//	go run ./test/run [-full [-nightly]] [-only virtual|real] [PACKAGE…]
 package main
 
 import (
@@ -13,13 +13,14 @@ import (
 
 // options choose the tests of a run.
 type options struct {
-	full bool
-	only kind // empty: both kinds
+	full, nightly bool
+	only          kind // empty: both kinds
 }
 
 func main() {
 	var o options
 	flag.BoolVar(&o.full, "full", false, "also run the tests that are marked Full, and use the race detector by default")
+	flag.BoolVar(&o.nightly, "nightly", false, "also use the race detector for long simulations of whole nodes")
 	only := flag.String("only", "", "run only the tests in `virtual` time, or only those in real time")
 	flag.Parse()
 	o.only = kind(*only)

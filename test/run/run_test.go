@@ -44,19 +44,20 @@ func wantTexts(t *testing.T, output string, texts ...string) {
 
 func TestEachTestRunsOnceOrIsNamed(t *testing.T) {
 	const marks = "test/run/testdata/marks"
-	const onlyFull = "only with --full\n\t" + marks + ": TestFull TestLarge TestSteps/later\n"
+	const onlyFull = "only with --full\n\t" + marks + ": TestFull TestLarge TestSteps/later TestWhole\n"
 	const underRace = "TestRace+race TestSize/many+race TestSteps+race TestUnmarked+race"
 	for _, c := range []struct{ flag, race, want, leftOut string }{
 		{"-full=false", "no", "TestDirective TestNoRace TestRace TestSize/few TestUnmarked", onlyFull},
 		{"-full=false", "yes", "TestDirective TestNoRace TestRace+race TestSize/few TestUnmarked", onlyFull},
-		{"-full", "no", "TestDirective TestFull+race TestLarge TestNoRace " + underRace, ""},
+		{"-full", "no", "TestDirective TestFull+race TestLarge TestNoRace " + underRace + " TestWhole", ""},
+		{"-full -nightly", "no", "TestDirective TestFull+race TestLarge TestNoRace " + underRace + " TestWhole+race", ""},
 	} {
 		t.Run(c.flag+",race="+c.race, func(t *testing.T) {
 			if c.race == "yes" || c.leftOut == "" {
 				needRaceDetector(t)
 			}
 			t.Setenv(testhelp.RaceVariable, c.race)
-			output, ran, err := run(t, c.flag, "./testdata/marks", "./testdata/norace")
+			output, ran, err := run(t, strings.Fields(c.flag+" ./testdata/marks ./testdata/norace")...)
 			if err != nil {
 				t.Fatalf("%v:\n%s", err, output)
 			}

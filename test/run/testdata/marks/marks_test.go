@@ -20,3 +20,6 @@ func TestFull(t *testing.T)     { testhelp.Full(t); record.Ran(t) }
 func TestLarge(t *testing.T)    { testhelp.Full(t); testhelp.NoRace(t); record.Ran(t) }
 func TestSize(t *testing.T)     { t.Run(testhelp.Size("few", "many"), record.Ran) }
 func TestSkipped(t *testing.T)  { t.Skip("a file is missing") }
+func TestWhole(t *testing.T)    { testhelp.Full(t); nodetest.Run(t) }
+
+var nodetest = struct{ Run func(*testing.T) }{record.Ran}
