@@ -116,7 +116,7 @@ sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of th
 	$(TEST) ./internal/testutil/sim -run=. -seeds $(NIGHTS)
 	$(TEST) ./test/nodes -run='TestRandomFaults$$' -seeds $$(($(NIGHTS) / 4))
 
-screenshots: ## take the pictures of the documentation (as root, with chromium and `npm ci` in test/browser)
+screenshots: ## take the pictures of the documentation (as root, with chromium, scripts/nodejs and `npm ci` in test/browser)
 	$(TEST) ./test/e2e -run=TestScreenshots -screenshots=$(CURDIR)/docs/images -count=1
 
 docs: ## the manual as a site with menu and search, in dist/site (needs mkdocs and mkdocs-material)

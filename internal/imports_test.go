@@ -53,7 +53,7 @@ var pureImports = map[string]string{
 	"unicode":         "text",
 	"unicode/utf8":    "text",
 
-	"github.com/go-json-experiment/json/jsontext": "finds values in a JSON document",
+	"encoding/json/jsontext": "finds values in a JSON document",
 }
 
 // clockFunctions lists what pure packages must not use of package time. The time comes from the event, so that a replay gives the same state.

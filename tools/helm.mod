@@ -3,7 +3,7 @@
 // Run it with: go tool -modfile=tools/helm.mod helm
 module github.com/rota-dns/rota/tools
 
-go 1.26.0
+go 1.27.0
 
 tool helm.sh/helm/v3/cmd/helm
 

@@ -2,7 +2,7 @@
 // Run it with: go tool -modfile=tools/sbom.mod cyclonedx-gomod bin FILE
 module github.com/rota-dns/rota/tools
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod
 

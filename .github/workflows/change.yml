@@ -23,7 +23,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache-dependency-path: |
             go.sum
@@ -42,7 +42,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: golang:1.26-bookworm # test/all installs Debian's packages
+      image: golang:1.27-bookworm # test/all installs Debian's packages
       options: --privileged --init # the tests make namespaces, mounts and control groups
     steps:
       - uses: actions/checkout@v5

@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
-      image: golang:1.26-bookworm # test/all installs Debian's packages
+      image: golang:1.27-bookworm # test/all installs Debian's packages
       options: --privileged --init # the tests make namespaces, mounts and control groups
     steps:
       - uses: actions/checkout@v5
@@ -52,6 +52,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...

@@ -20,7 +20,7 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    container: golang:1.26-bookworm # the tests use this Debian's MkDocs, too
+    container: golang:1.27-bookworm # the tests use this Debian's MkDocs, too
     defaults: {run: {shell: bash}}
     steps:
       - uses: actions/checkout@v5

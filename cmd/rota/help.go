@@ -125,15 +125,20 @@ func (p *helpPage) writeCommands(title string, commands []*cobra.Command) {
 	}
 }
 
-// flagUsage finds the names of a flag, with their padding, and its description in a line of pflag's list.
-var flagUsage = regexp.MustCompile(`(?m)^( +-.*?  +)(\S.*)$`)
+// flagUsage finds the names of a flag and its description in a line of pflag's list. It leaves out the values that pflag
+// shows for every switch, because nobody needs to type them.
+var flagUsage = regexp.MustCompile(`(?m)^( +-.*?)(?:\[=true\|false\])?  +(\S.*)$`)
 
 func (p *helpPage) writeFlags(title, usages string) {
 	if usages == "" {
 		return
 	}
 	p.WriteString("\n" + title + "\n")
-	for _, flag := range flagUsage.FindAllStringSubmatch(usages, -1) {
-		p.WriteString(p.screen.Paragraph(flag[1], flag[2]))
+	flags, width := flagUsage.FindAllStringSubmatch(usages, -1), 0
+	for _, flag := range flags {
+		width = max(width, len(flag[1]))
+	}
+	for _, flag := range flags {
+		p.WriteString(p.screen.Paragraph(fmt.Sprintf("%-*s   ", width, flag[1]), flag[2]))
 	}
 }

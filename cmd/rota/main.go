@@ -1,6 +1,9 @@
 // Some devices have certificates with a negative serial number. A check with `verify: none` accepts them.
 //go:debug x509negativeserial=1
 
+// Go would prefer P-384 to P-256, and ignores the order in tls.Config. Each TLS probe would then need much more processor time.
+//go:debug tlsdemote256ecc=0
+
 package main
 
 import (

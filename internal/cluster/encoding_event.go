@@ -5,13 +5,12 @@ import (
 	"compress/flate"
 	"encoding/binary"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"sync"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rota-dns/rota/internal/rota/state"
 )

@@ -113,7 +113,7 @@ func TestBadInput(t *testing.T) {
 		{"space", "services: {a b.example.org: {endpoints: [192.0.2.1]}}", "contains a space"},
 		{"escaped", "services: {'a\\.b.example.org': {endpoints: [192.0.2.1]}}", "hosts have letters"},
 		{"bad A-label", "services: {xn--zz.example.org: {endpoints: [192.0.2.1]}}", "no valid"},
-		{"empty A-label", "services: {xn--.example.org: {endpoints: [192.0.2.1]}}", "empty label"},
+		{"empty A-label", "services: {xn--.example.org: {endpoints: [192.0.2.1]}}", `invalid label ""`},
 		{"RTL mark", "services: {\"a\\u200f.example.org\": {endpoints: [192.0.2.1]}}", "no valid"},
 		{"outside", "dns: {zones: {example.org: {ns: [a.b]}}}\nservices: {www.evilexample.org: {endpoints: [192.0.2.1]}}", "in no zone under dns.zones (example.org)"},
 		{"nobody", "services: {www.example.org: {endpoints: [192.0.2.1]}}", "has no publisher"},

@@ -145,7 +145,8 @@ func TestNamesAndEventsOfObjects(t *testing.T) {
 		"a name in the status": {[]any{inCloud}, "shop lb.cloud.test."},
 		"an older one without": {[]any{ingressTo("app", ""), working}, "shop 192.0.2.1, NoAddress"},
 		"an empty status":      {[]any{ingressTo("app", "")}, "NoAddress"},
-		"loadBalancerIP":       {[]any{service("web", 80, func(s *corev1.Service) { s.Spec.LoadBalancerIP = "192.0.2.1" })}, "LoadBalancerIPIgnored, NoAddress"},
+		//lint:ignore SA1019 manifests still have loadBalancerIP
+		"loadBalancerIP": {[]any{service("web", 80, func(s *corev1.Service) { s.Spec.LoadBalancerIP = "192.0.2.1" })}, "LoadBalancerIPIgnored, NoAddress"},
 		"DNSEndpoint": {
 			[]any{gatewayAPIObject("DNSEndpoint", "shop", "x", `{"endpoints": [
 			{"dnsName": "a.lb.test", "recordType": "A", "targets": ["192.0.2.1"]}, {"dnsName": "a.lb.test", "recordType": "AAAA", "targets": ["2001:db8::1"]},

@@ -36,6 +36,7 @@ func (t *translation) service(s *corev1.Service) {
 	if s.Spec.ClusterIP == corev1.ClusterIPNone {
 		t.noticePodsWithHostname(s, names[0])
 	}
+	//lint:ignore SA1019 manifests still have loadBalancerIP
 	if managed && s.Spec.LoadBalancerIP != "" {
 		t.notices.warn(s, "LoadBalancerIPIgnored", "spec.loadBalancerIP has no effect: the Service gets the addresses of nodes. Choose those with the annotation %s.", AnnotationNodes)
 	}

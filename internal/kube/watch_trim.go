@@ -57,6 +57,7 @@ func (t *trimmer) trim(obj any) (any, error) {
 		s.Spec = corev1.ServiceSpec{
 			Type: o.Spec.Type, LoadBalancerClass: o.Spec.LoadBalancerClass, ClusterIP: o.Spec.ClusterIP, IPFamilies: o.Spec.IPFamilies,
 			ExternalTrafficPolicy: o.Spec.ExternalTrafficPolicy, HealthCheckNodePort: o.Spec.HealthCheckNodePort, Selector: o.Spec.Selector,
+			//lint:ignore SA1019 manifests still have loadBalancerIP
 			LoadBalancerIP: o.Spec.LoadBalancerIP, ExternalIPs: o.Spec.ExternalIPs,
 		}
 		for _, p := range o.Spec.Ports {

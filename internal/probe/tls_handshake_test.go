@@ -1,4 +1,5 @@
 //go:debug x509negativeserial=1
+//go:debug tlsdemote256ecc=0
 
 package probe
 

@@ -33,13 +33,16 @@ func needBrowser(t testing.TB) (dir, chromium string) {
 	}
 	chromium, err = exec.LookPath("chromium")
 	if err == nil {
+		_, err = exec.LookPath("node")
+	}
+	if err == nil {
 		_, err = os.Stat(filepath.Join(dir, "node_modules"))
 	}
 	switch {
 	case err != nil && os.Getenv("ROTA_BROWSER") == "required":
 		t.Fatalf("no browser: %v", err)
 	case err != nil:
-		t.Skipf("this needs Debian's chromium, and `npm ci` in test/browser: %v", err)
+		t.Skipf("this needs Debian's chromium, Node.js from scripts/nodejs, and `npm ci` in test/browser: %v", err)
 	}
 	return dir, chromium
 }
