@@ -302,6 +302,7 @@ func TestWhoEndsItsOwnToken(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Header.Set("Authorization", "Bearer "+adminToken)
+		r.Close = true // The reload closes the connection, and a client does not repeat a POST that it has sent on it.
 		answer, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
