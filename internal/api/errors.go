@@ -9,6 +9,7 @@ import (
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/validation"
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
@@ -163,10 +164,10 @@ func shortenFaults(_ huma.Context, _ string, response any) (any, error) {
 }
 
 // shortFault cuts the texts of a fault, because they may quote the request. It keeps the value only if that is a
-// number, a boolean or a short text, and not the whole body.
+// number, a boolean or a short text, and not the whole body. An unknown key may be a misspelled key of a secret.
 func shortFault(fault *huma.ErrorDetail) *huma.ErrorDetail {
 	short := &huma.ErrorDetail{Message: text.CleanReason("%s", fault.Message), Location: text.CleanReason("%s", fault.Location)}
-	if fault.Location == "body" {
+	if fault.Location == "body" || fault.Message == validation.MsgUnexpectedProperty {
 		return short
 	}
 	switch value := fault.Value.(type) {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -47,6 +48,13 @@ func TestErrorCodes(t *testing.T) {
 			t.Errorf("%s %s: got %d %q, want %d %q", c.method, c.path, got.Status, got.Code, c.status, c.code)
 		}
 	}
+}
+
+func TestValueOfAnUnknownKeyIsNotRepeated(t *testing.T) {
+	r := httptest.NewRequest(http.MethodPost, "/api/v1/overrides", strings.NewReader(`{"password": "hunter2"}`))
+	r.Header.Set("Content-Type", "application/json")
+	w := call(server(t, optionsOf(statustest.Newest(t))), asUnix(r))
+	statustest.Mentions(t, w.Body.String(), "body.password", "!hunter2")
 }
 
 // The schema forbids unknown keys, so a client that checks answers against it would refuse a code that it lacks.
