@@ -325,11 +325,19 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 	}
 	if !only.IsValid() {
 		line("")
+		aliases := api.AliasNames{}
+		for _, e := range x.Endpoints {
+			aliases[e.Address] = e.AddressText()
+		}
 		for _, s := range x.Steps {
-			text := cmp.Or(humanize.Few(humanize.Addresses(s.Kept), " "), "none")
+			kept := make([]string, len(s.Kept))
+			for i, a := range s.Kept {
+				kept[i] = aliases.Text(a)
+			}
+			text := cmp.Or(humanize.Few(kept, " "), "none")
 			dropped := make([]string, len(s.Dropped))
 			for i, d := range s.Dropped {
-				dropped[i] = "without " + d.Address.String()
+				dropped[i] = "without " + aliases.Text(d.Address)
 			}
 			if len(dropped) > 0 {
 				text += ", " + humanize.Few(dropped, ", ")

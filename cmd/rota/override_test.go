@@ -35,6 +35,9 @@ services:
 			t.Errorf("rota %s does not call the alias by its name:\n%s", command, out)
 		}
 	}
+	if out := h.does("explain", "-v", "www.example.test"); strings.Count(out, placeholder) != 1 {
+		t.Errorf("the explanation must show the placeholder only where it explains it:\n%s", out)
+	}
 	if out := h.does("drain", alias, "--reason", "work", "-o", "json"); !strings.Contains(out, `"address": "`+placeholder+`"`) {
 		t.Errorf("the JSON has lost the placeholder:\n%s", out)
 	}
