@@ -58,6 +58,7 @@ func TestUpgrade(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.until("all are back", c.all)
+		eventually(t, "verify finds no problem", func() bool { return c.verification() == nil })
 	}
 	c.verify()
 	if edits := c.leader().configurationEvents(t) - before; edits > 0 {
@@ -69,10 +70,18 @@ func TestUpgrade(t *testing.T) {
 func (c *cluster) verify() {
 	c.t.Helper()
 	c.same()
+	if err := c.verification(); err != nil {
+		c.t.Error(err)
+	}
+}
+
+// verification returns the problems of `rota cluster verify`, which compares only nodes that know the same format.
+func (c *cluster) verification() error {
 	var v struct{ Problems []string }
 	if err := c.leader().get("/api/v1/cluster/verify", &v); err != nil || len(v.Problems) > 0 {
-		c.t.Errorf("verify says: %v %v", v.Problems, err)
+		return fmt.Errorf("verify says: %v %v", v.Problems, err)
 	}
+	return nil
 }
 
 func (n *node) awaitTrouble(text string) {
