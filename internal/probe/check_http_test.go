@@ -565,7 +565,7 @@ func testHTTPRedirects(t *testing.T) {
 	var canary atomic.Int32
 	hit := func(c net.Conn) { canary.Add(1); answers("HTTP/1.1 200 OK\r\n\r\n")(c) }
 	other := serve(t, hit)
-	far := serveOn(t, "127.0.0.9:0", hit)
+	far := serveOn(t, "127.0.0.8:0", hit) // On 127.0.0.9, it could get the port that the test needs there.
 	var location atomic.Value
 	at := serve(t, func(c net.Conn) {
 		head := readHead(c)
