@@ -159,7 +159,8 @@ func TestAlertsFireAndEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, dir, strings.Replace(nodetest.WeekText, "services:", "  wrong: {type: tcp, port: 82}\nservices:", 1))
 		c.Advance(5 * time.Minute)
-		for _, f := range faults() {
+		all := faults()
+		for _, f := range all[:testhelp.Size(3, len(all))] {
 			c.Log("%s", f.name)
 			begun := time.Now()
 			f.begin(c)

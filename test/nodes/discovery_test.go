@@ -140,7 +140,7 @@ func TestSRVInACluster(t *testing.T) {
 
 // Only the leader looks up host names, and every node has their addresses. They survive a failing resolver, restarts and a new leader.
 func TestHostNamesInACluster(t *testing.T) {
-	testhelp.Long(t)
+	testhelp.Full(t)
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

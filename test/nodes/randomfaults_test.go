@@ -27,6 +27,7 @@ var (
 )
 
 // keptSeeds fail if a rule is broken. They do so in their openings, which a new kind of fault does not change.
+// They run only with --full.
 var keptSeeds = map[string][]uint64{
 	"one": {
 		4, // a refused file ends a source, or keeps the API from deleting a service
@@ -64,7 +65,7 @@ func TestRandomFaults(t *testing.T) {
 		return
 	}
 	for _, setup := range faultSetups {
-		seeds := slices.Clone(keptSeeds[setup.name])
+		seeds := testhelp.Size(nil, slices.Clone(keptSeeds[setup.name]))
 		for i := range uint64(cmp.Or(*nodetest.Seeds, testhelp.Size(1, 10))) {
 			seeds = append(seeds, *nodetest.FirstSeed+i)
 		}
