@@ -30,6 +30,7 @@ func TestOracle(t *testing.T) {
 		steps := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) [3]int {
 			return [3]int{rapid.IntRange(0, 7).Draw(rt, "what"), rapid.IntRange(0, 9).Draw(rt, "which"), rapid.IntRange(0, 5000).Draw(rt, "ms")}
 		}), 1, 25).Draw(rt, "steps")
+		isDefault := rapid.Bool().Draw(rt, "default of on_all_down") // The default lets dead IPv6 addresses leave.
 		synctest.Test(t, func(t *testing.T) {
 			other := rota.RRset{Name: "other.example.test.", Type: rota.TypeA, TTL: 9, Data: []string{"198.51.100.1"}}
 			beside := rota.RRset{Name: "www.example.test.", Type: rota.TypeTXT, TTL: 9, Data: []string{`"mine"`}}
@@ -38,7 +39,8 @@ func TestOracle(t *testing.T) {
 				if c.Key().Name != "www.example.test." || c.Key().Type != rota.TypeA && c.Key().Type != rota.TypeAAAA {
 					return fmt.Errorf("a foreign RRset is changed: %v", c)
 				}
-				if len(c.New.Data) == 0 {
+				mayBeEmpty := isDefault && c.Key().Type == rota.TypeAAAA
+				if len(c.New.Data) == 0 && !mayBeEmpty {
 					return fmt.Errorf("an RRset is emptied: %v", c)
 				}
 				for _, d := range c.New.Data {
@@ -49,7 +51,9 @@ func TestOracle(t *testing.T) {
 				return nil
 			}
 			www := publishtest.Service("www.example.test", pool...)
-			www.Safety.OnAllDown = rota.OnAllDownWrittenKeep // By default, dead IPv6 addresses leave an empty RRset.
+			if !isDefault {
+				www.Safety.OnAllDown = rota.OnAllDownWrittenKeep
+			}
 			w := publishtest.NewSource(t, www).Up(pool...)
 			p := run(t, defaultOptions(w, f), 1)
 			time.Sleep(2 * time.Second)
@@ -95,7 +99,9 @@ func TestOracle(t *testing.T) {
 					}
 				}
 				got := f.data("www.example.test.", t4)
-				if len(up) > 0 && !slices.Equal(got, up) || len(got) == 0 {
+				isWrong := len(up) > 0 && !slices.Equal(got, up)
+				mayBeEmpty := isDefault && t4 == rota.TypeAAAA
+				if isWrong || len(got) == 0 && !mayBeEmpty {
 					t.Errorf("%v is %v, the stored records say %v", t4, got, up)
 				}
 			}

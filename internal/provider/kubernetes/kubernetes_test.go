@@ -286,7 +286,6 @@ func (f *fakeCluster) has(name rota.Name, want ...string) func() bool {
 
 func TestKubernetesServiceLife(t *testing.T) {
 	web := publishtest.Service("web.example.test", "192.0.2.1", "192.0.2.2", "2001:db8::1")
-	web.Safety.OnAllDown = rota.OnAllDownWrittenKeep
 	other := publishtest.Service("other.example.test", "192.0.2.1")
 	fakeClusterTest(t, []rota.Service{web, other}, func(t *testing.T, f *fakeCluster, w *publishtest.Source, o publish.Options) {
 		o.Registry = &publish.Registry{} // there are no TXT records
@@ -297,7 +296,7 @@ func TestKubernetesServiceLife(t *testing.T) {
 			t.Errorf("the writer is %q", s.Writer)
 		}
 		w.Down("192.0.2.1", "2001:db8::1")
-		testhelp.Until(t, "two endpoints left", f.has(web.Name, "192.0.2.2", "2001:db8::1")) // the only one of its family stays
+		testhelp.Until(t, "two endpoints left", f.has(web.Name, "192.0.2.2")) // A dead IPv6 address leaves while IPv4 works.
 		w.Up("192.0.2.1", "2001:db8::1")
 		testhelp.Until(t, "return", f.has(web.Name, "192.0.2.1", "192.0.2.2", "2001:db8::1"))
 
