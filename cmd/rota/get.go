@@ -351,7 +351,9 @@ func resources() []resource {
 		listOf("overrides", "/api/v1/overrides", 6,
 			[]string{"ENDPOINT", "ACTION", "AUTHOR", "SET", "EXPIRES", "REASON"},
 			func(o api.ListedOverride, now time.Time) []string {
-				return []string{o.EndpointText(), humanize.Emphasized(string(o.Action)), o.Author, view.Age(o.Set, now), "in " + humanize.Span(o.Expires.Sub(now)), o.Reason}
+				action := humanize.Emphasized(string(o.Action))
+				expires := "in " + humanize.Span(o.Expires.Sub(now))
+				return []string{o.EndpointText(), action, o.Author, view.Age(o.Set, now), expires, o.Reason}
 			}, func(o api.ListedOverride) string { return o.Endpoint.String() }).narrowed("REASON", "SET"),
 		listOf("maintenance", "/api/v1/maintenance", 0,
 			[]string{"MATCH", "STATE", "FROM", "UNTIL", "EVERY", "ACTION", "ENDPOINTS", "NOT TAKEN OUT", "REASON"},

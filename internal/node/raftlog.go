@@ -176,7 +176,8 @@ func (own *ownLog) serve() error {
 	n := own.node
 	agents, err := agent.NewServer(agent.ServerOptions{
 		Identify: own.reporting.agentName, Targets: own.reporting.agentTargets,
-		Changed: own.reporting.agentsChanged.Wait, Leader: own.reporting.leadershipID, Nodes: own.net.Addresses, Report: own.reporting.takeReport,
+		Changed: own.reporting.agentsChanged.Wait, Leader: own.reporting.leadershipID,
+		Nodes: own.net.Addresses, Report: own.reporting.takeReport,
 		TrustVersion: own.members.CA.TrustHash, OnTrustVersion: own.net.NoteAgent, Log: n.log.With("component", "agent"),
 	})
 	if err != nil {

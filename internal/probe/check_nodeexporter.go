@@ -99,12 +99,14 @@ func probeExporter(ctx context.Context, r *run) finding {
 // judgeRules makes one finding of the results of all rules. A rule whose number the machine does not have is left out: otherwise the other rules could take
 // an endpoint out, but never bring it back. A written on_error decides in this case, too.
 func (p *compiledCheck) judgeRules(j *exporter.Results) finding {
+	needsAllRules := p.check.FailsOnError() || p.check.NeedsAllRules
+	mayLeaveOutRules := !j.Invalid && j.Measured > 0 && !needsAllRules
 	switch {
 	case j.Stale != "":
 		return p.exporterFailure(unknown(rota.ClassExporter, "%s", j.Stale))
 	case j.Violated != "":
 		return down(rota.ClassThreshold, "%s", j.Violated)
-	case j.Unusable != "" && (j.Invalid || j.Measured == 0 || p.check.FailsOnError() || p.check.NeedsAllRules):
+	case j.Unusable != "" && !mayLeaveOutRules:
 		return p.exporterFailure(unknown(rota.ClassExporter, "%s", j.Unusable))
 	case j.Incomplete != "":
 		return unknown(rota.ClassExporter, "%s", j.Incomplete)

@@ -53,5 +53,6 @@ func (c *VoteCause) UnmarshalText(text []byte) error {
 
 // IsClosed reports whether a probe failed because its connection was refused or never established.
 func IsClosed(class Class, cause VoteCause) bool {
-	return class == ClassRefused || class == ClassUnreachable || class == ClassTimeout && cause.Has(CauseConnectTimeout)
+	connectTimedOut := class == ClassTimeout && cause.Has(CauseConnectTimeout)
+	return class == ClassRefused || class == ClassUnreachable || connectTimedOut
 }

@@ -255,7 +255,8 @@ func (o *Overview) writeServices(b *strings.Builder, items []status.ServiceView,
 	overrides := map[string][]string{}
 	for _, v := range o.Overrides.Items {
 		name := v.Endpoint.Service.Short()
-		overrides[name] = append(overrides[name], strings.TrimSuffix(fmt.Sprintf("%s: %s by %s: %s", v.AddressText(), humanize.Emphasized(string(v.Action)), v.Author, v.Reason), ": "))
+		note := fmt.Sprintf("%s: %s by %s: %s", v.AddressText(), humanize.Emphasized(string(v.Action)), v.Author, v.Reason)
+		overrides[name] = append(overrides[name], strings.TrimSuffix(note, ": "))
 	}
 	type toldNote struct {
 		problem int

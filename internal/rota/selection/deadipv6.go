@@ -55,5 +55,6 @@ func (s *Selection) CanLeaveOutIPv6(v *rota.Service, endpoints []EndpointState) 
 		}
 	}
 	noneCanServe := ipv6.up+ipv6.draining == 0
-	return s != nil && noneCanServe && yieldsToIPv4(v, ipv6, ipv4Works) && s.V6.serves()
+	clientsGetIPv6 := s != nil && s.V6.serves()
+	return clientsGetIPv6 && noneCanServe && yieldsToIPv4(v, ipv6, ipv4Works)
 }

@@ -136,7 +136,9 @@ func observe(s, present *State, savedAt time.Time) error {
 			}
 		}
 	}
-	t.applyVerdicts(slices.DeleteFunc(collect(present.verdictsToStore(present.health.verdicts)), func(v rota.Verdict) bool { return v.Status == rota.Unknown }))
+	verdicts := collect(present.verdictsToStore(present.health.verdicts))
+	isUnknown := func(v rota.Verdict) bool { return v.Status == rota.Unknown }
+	t.applyVerdicts(slices.DeleteFunc(verdicts, isUnknown))
 	t.followFailovers()
 	t.keepPresentShifts(present)
 	s.load.follow(t.before, s.Catalog(), t.respecified)
