@@ -116,6 +116,7 @@ func TestNextProbeRenewsTheReport(t *testing.T) {
 
 // Under a Lease only the holder probes, so the standbys know of the certificate only from its report.
 func TestCertificateOfTheStandbyRunsOut(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.NoRace(t)
 	for mode, nodes := range map[nodetest.Mode]int{nodetest.Alone: 1, nodetest.Raft: 3, nodetest.Lease: 2} {
 		t.Run(string(mode), func(t *testing.T) {

@@ -65,6 +65,7 @@ plugins => {
 
 // rota with a converted configuration gives each client the answer of gdnsd, also while datacenters are down.
 func TestMigratedGdnsd(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.Parallel(t)
 	program, dir := peers.Program(t, "gdnsd", "gdnsd"), t.TempDir()
 	host := newTestNetwork(t).machine("ns") // rota looks up the aliases, and must reach no real resolver

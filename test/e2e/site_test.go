@@ -14,6 +14,7 @@ import (
 
 // TestSite builds the manual's site, which fails at a broken link, and uses its search and its menu in Chromium.
 func TestSite(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.Parallel(t)
 	peers.Program(t, "mkdocs", "mkdocs-material")
 	folder := t.TempDir()

@@ -22,7 +22,7 @@ import (
 // A cluster tells each problem once and its end once, also when the leader stops meanwhile. A node that reaches no other says that it may be outdated,
 // and its end of that is no all-clear.
 func TestClusterTells(t *testing.T) {
-	testhelp.Long(t)
+	testhelp.Full(t)
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

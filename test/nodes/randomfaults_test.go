@@ -127,7 +127,7 @@ func searchForFaults(t *testing.T) {
 			name := fmt.Sprint(setup.name, "/", seed)
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestRandomFaults$/"+name+"$", "-test.v", "-test.timeout=10m", fmt.Sprint("-seed=", seed))
 			cmd.Args = append(cmd.Args, fmt.Sprint("-only-files=", *onlyFileRound))
-			cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400") // virtual time is faster in one thread
+			cmd.Env = append(os.Environ(), "GOMAXPROCS=1") // virtual time is faster in one thread
 			running.Go(func() error {
 				if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS: TestRandomFaults/"+name) {
 					failed.Add(1)

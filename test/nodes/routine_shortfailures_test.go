@@ -15,7 +15,7 @@ import (
 // TestShortFailures checks that rota forgives a restart, but not a crash loop, and not a death. It runs like TestRoutine,
 // which also has the rows for four refusals of 4 s and for packet loss. The subtests are named VARIANT/LAYOUT.
 func TestShortFailures(t *testing.T) {
-	testhelp.Long(t)
+	testhelp.Full(t)
 	testhelp.NoRace(t)
 	t.Parallel()
 	for _, c := range shortFailureTable {

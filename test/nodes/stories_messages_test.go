@@ -14,7 +14,7 @@ import (
 
 // The judge reads the fields of messages. This test reads their sentences.
 func TestWordsOfStories(t *testing.T) {
-	testhelp.Long(t)
+	testhelp.Full(t)
 	testhelp.NoRace(t)
 	t.Parallel()
 	for _, c := range []struct {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/config"
@@ -52,7 +53,17 @@ func Main(m *testing.M, open func(Setup) (Program, error)) {
 	newProgram = open
 	peers.InMemory()
 	files.CreateTemp = createUnlessFull
+	collectLessOften()
 	os.Exit(m.Run())
+}
+
+// collectLessOften saves about a seventh of the processor time of simulations. It replaces no default of a node, because
+// only the command rota tunes the garbage collector. Benchmarks keep Go's default, so that their figures stay comparable.
+func collectLessOften() {
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" {
+		debug.SetGCPercent(400)
+	}
 }
 
 // A node reaps the children of the main thread as orphans, so no test may start a program there. A lock during
