@@ -31,8 +31,7 @@ func (q *sequence) recordDetails() {
 	for _, r := range q.state.Routes(service) {
 		q.record(r.Name, r.Serving, r.Standby, r.Held, r.Unreachable, r.Panic)
 	}
-	health, overridden := q.state.CountEndpoints(v, q.now)
-	q.record(selection.ServiceStatus(sel, health, overridden), selection.LostSitesOf(v, sel), selection.PanicKey(v, sel) != "")
+	q.record(selection.LostSitesOf(v, sel), selection.PanicKey(v, sel) != "")
 	q.record(sel.AwaitsFailback(), sel.HeldFailedSince(q.earlier.At()), sel.V4.Published(), sel.V6.ServingTexts())
 	isKeptOut := sel.KeptOutByHold()
 	for _, m := range sel.Candidates() {
