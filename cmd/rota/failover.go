@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -12,6 +13,8 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -93,7 +96,9 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "failback SERVICE...", Short: "Move clients back from the standby, for services with manual failback", Args: cobra.MinimumNArgs(1),
 		Long: "Move clients back from the standby. This command is for services with `failback: manual` or " +
-			"`strict`. The clients move as soon as a preferred endpoint (one with a lower priority number) is up.\n\n" +
+			"`strict`. With `manual`, the clients move as soon as a preferred endpoint (one with a lower priority " +
+			"number) is up. With `strict`, they must be able to move at once. The command waits up to 20 seconds for " +
+			"the checks. It then refuses the service, with exit code 4, but still moves the other services.\n\n" +
 			"After the next failover, you have to run the command again. The exit code is 0 even if no service was " +
 			"waiting for a failback. In place of a SERVICE, you can give any MATCH." + matchHelp,
 		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",
@@ -107,20 +112,40 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 		if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/failback", nil, req, &reply); err != nil {
 			return err
 		}
-		return ui.show(f, reply, func(b *strings.Builder) {
+		err := ui.show(f, reply, func(b *strings.Builder) {
 			if req.DryRun {
 				b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
 			}
 			writeFailbacks(b, reply.Services)
 			writeLocalOrder(b, reply.Local)
 		})
+		return cmp.Or(err, refusalOfFailbacks(reply.Services))
 	})
 	return c
 }
 
+// refusalOfFailbacks returns an error that names the services whose failback was refused, or nil.
+func refusalOfFailbacks(services []status.FailedBack) error {
+	var refused []string
+	for _, s := range services {
+		if s.Result == status.FailbackRefused {
+			refused = append(refused, s.Service)
+		}
+	}
+	if len(refused) == 0 {
+		return nil
+	}
+	return exitcode.With(exitcode.Held, fmt.Errorf("the failback of %s is refused", humanize.Names(refused, maxAnswers)))
+}
+
 // writeFailbacks lists the services by their result, and of many with the same result the first ones.
 func writeFailbacks(b *strings.Builder, services []status.FailedBack) {
-	for _, x := range []struct{ result, more string }{{"now", "fail back now"}, {"later", "fail back later"}, {"nothing", "were not waiting"}} {
+	for _, x := range []struct{ result, more string }{
+		{"now", "fail back now"},
+		{"later", "fail back later"},
+		{"nothing", "were not waiting"},
+		{status.FailbackRefused, "stay at the standby"},
+	} {
 		n := 0
 		for _, s := range services {
 			if s.Result != x.result {

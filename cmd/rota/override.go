@@ -63,6 +63,9 @@ func newOverrideCommand(ui *console, g *globals, verb, short string, action rota
 		c.Long += takeOutHelp
 		force, lasts = "proceed even if a service would have no working address left", "365d"
 	}
+	if action.IsAbsence() {
+		lasts += ", or until 24h after the endpoint has gone"
+	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
 	c.Flags().StringVar(&req.For, "for", "", "duration of the override, such as 30m, 2h or 3d (default "+lasts+")")
 	c.Flags().StringVar(&req.Reason, "reason", "", "why; required")

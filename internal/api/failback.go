@@ -5,11 +5,14 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -25,59 +28,130 @@ type FailbackRequest struct {
 
 // FailbackReply says what a failback does.
 type FailbackReply struct {
-	Event    uint64              `json:"event,omitempty" doc:"Index of the event. Absent: a dry run, or none of the services has manual failback."`
+	Event    uint64              `json:"event,omitempty" doc:"Index of the last event. Absent: a dry run, or none of the services has manual failback."`
 	Services []status.FailedBack `json:"services" nullable:"false" doc:"Those of the services that have manual failback; if none has, all."`
 	Local    *LocalOrder         `json:"local,omitempty" doc:"Present if the order counts only on this node. Then there is no event."`
 }
 
-// Failback lets services return to their best priority, in the name of the request's caller.
+// Failback lets services return to their best priority, in the name of the request's caller. A strict failback may
+// have to wait for verdicts. The other services do not wait, because their order could otherwise end a newer failover.
 func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackReply, error) {
+	// The verdicts of a node without a leader are no events, so there is no signal to wait for.
+	const pollEvery = 200 * time.Millisecond
+
 	ctx = withAuthor(ctx, in.Author)
-	v := s.view()
-	e, names, err := s.requestedFailback(auth.CallerOf(ctx), v, in)
+	f, err := s.requestedFailback(auth.CallerOf(ctx), s.view(), in)
 	if err != nil {
 		return nil, err
 	}
-	out, after := &FailbackReply{}, v
+	out := &FailbackReply{}
+	for deadline := time.Now().Add(state.MaxFailbackWait); ; f = f.retry(s.view()) {
+		if err := s.orderFailback(ctx, f, in, out); err != nil {
+			return nil, appendProblem(err)
+		}
+		mayWait := !in.DryRun && f.awaitsVerdicts() && time.Now().Before(deadline)
+		if !mayWait || clock.Pause(ctx, pollEvery, nil) != nil {
+			break
+		}
+	}
+	if len(out.Services) == 0 && len(f.refused) > 0 {
+		return nil, f.refusal()
+	}
+	for _, r := range f.refused {
+		out.Services = append(out.Services, f.view.RefusedFailback(r))
+	}
+	return out, nil
+}
+
+// orderFailback appends the event for the services that are not refused, and adds their results to the reply.
+func (s *Writer) orderFailback(ctx context.Context, f failback, in FailbackRequest, out *FailbackReply) (err error) {
+	if len(f.names) == 0 {
+		return nil
+	}
+	after, e := f.view, f.event
 	if len(e.Failback) > 0 {
-		if after, err = viewAfter(v, e); err == nil && !in.DryRun {
+		if after, err = viewAfter(f.view, e); err == nil && !in.DryRun {
 			e, out.Local, err = s.order(ctx, e, in.Here)
 			out.Event = e.Index
 		}
 		if err != nil {
-			return nil, appendProblem(err)
+			return err
 		}
 	}
 	now := s.view()
-	for _, n := range names {
-		result := v.FailedBack(after, n)
+	for _, n := range f.names {
+		result := f.view.FailedBack(after, n)
 		if _, waits := now.State.FailoverOf(n); waits && out.Local != nil && !out.Local.Frozen && result.Result == "now" {
 			result = now.DelayedFailback(n)
 		}
 		out.Services = append(out.Services, result)
 	}
-	return out, nil
+	return nil
 }
 
-// requestedFailback returns the event for a request, and the services of the reply. If none has manual failback, the event names none, and is not appended.
-func (s *Writer) requestedFailback(c auth.Caller, v *status.View, in FailbackRequest) (e state.Event, names []rota.Name, err error) {
+// failback is what a FailbackRequest means in one view.
+type failback struct {
+	view    *status.View
+	event   state.Event // It names no service if there is nothing to append.
+	names   []rota.Name // These are the services of the reply, without the refused services.
+	refused []state.RefusedFailback
+}
+
+// forServices returns the same order for some services in a view.
+func (f failback) forServices(v *status.View, services []rota.Name) failback {
+	f.view, f.refused = v, v.State.RefusedFailbacks(services, v.Now)
+	f.names = state.WithoutRefused(services, f.refused)
+	f.event.At, f.event.Failback = v.Now.UTC().Round(0), f.names
+	return f
+}
+
+// retry returns the order for the services that were refused, in a later view.
+func (f failback) retry(v *status.View) failback {
+	var services []rota.Name
+	for _, r := range f.refused {
+		if v.State.ServiceList().Has(r.Service) {
+			services = append(services, r.Service)
+		}
+	}
+	return f.forServices(v, services)
+}
+
+// awaitsVerdicts reports whether a new verdict could end a refusal.
+func (f failback) awaitsVerdicts() bool {
+	return slices.ContainsFunc(f.refused, func(r state.RefusedFailback) bool { return r.Obstacle != state.MainIsTakenOut })
+}
+
+// requestedFailback returns the meaning of a request in a view.
+func (s *Writer) requestedFailback(c auth.Caller, v *status.View, in FailbackRequest) (f failback, err error) {
+	f.view = v
 	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
-		return e, nil, err
+		return f, err
 	}
 	for _, p := range slices.Compact(slices.Sorted(slices.Values(in.Services))) {
 		if err := c.CheckMatch(v.State, p); err != nil {
-			return e, nil, err
+			return f, err
 		}
 	}
-	if names, err = servicesMatching(v.State, in.Services); err != nil {
-		return e, nil, err
+	if f.names, err = servicesMatching(v.State, in.Services); err != nil {
+		return f, err
 	}
 	// The event is also for services that do not wait here: the state of this node may be old, and then the order must count or be refused.
-	manual := immutable.Filter(names, func(n rota.Name) bool { return v.State.Service(n).Policy.Failback.TakesPerson() })
+	manual := immutable.Filter(f.names, func(n rota.Name) bool { return v.State.Service(n).Policy.Failback.TakesPerson() })
 	if len(manual) == 0 {
-		return e, names, nil
+		return f, nil
 	}
 	given := text.CleanReason("%s", strings.TrimSpace(in.Reason))
 	reason := cmp.Or(given, status.DefaultReason(state.EventFailback, c.Author(in.Author)))
-	return state.Event{At: v.Now.UTC().Round(0), Kind: state.EventFailback, Actor: c.Actor, Reason: reason, Failback: manual}, manual, nil
+	f.event = state.Event{Kind: state.EventFailback, Actor: c.Actor, Reason: reason}
+	return f.forServices(v, manual), nil
+}
+
+// refusal is the error for a request of which every service is refused.
+func (f failback) refusal() error {
+	first := f.view.RefusedFailback(f.refused[0])
+	refusal := &rota.Refusal{Held: true, Cause: first.Service + " " + first.Text}
+	if more := len(f.refused) - 1; more > 0 {
+		refusal.Addition = ". The failback of " + humanize.Count(more, "more service") + " is refused too"
+	}
+	return refusedOrder(refusal)
 }

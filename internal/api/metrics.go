@@ -294,7 +294,7 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 	name := svc.Name.Short()
 	all, healthy, draining, published, split, observed, unlearnt := 0, 0, 0, 0, 0, 0, 0
 	expected, available, missing := 0, 0, 0
-	expectation := selection.ExpectationOf(svc, sel)
+	expectation := v.State.ExpectationOf(svc, sel)
 	for _, m := range sel.Candidates() {
 		if m.Cause == selection.CauseReplaced && m.Step == selection.StepKept {
 			published++

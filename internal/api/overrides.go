@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -25,7 +26,7 @@ import (
 type OverrideRequest struct {
 	Match  string `json:"match" minLength:"1" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE. With dead: before it, only those of these endpoints that fail their checks, in services whose clients get such an address and that have another one." example:"www.example.org/192.0.2.10"`
 	Action string `json:"action" enum:"drain,maintenance,force-up,force-down"`
-	For    string `json:"for,omitempty" maxLength:"20" doc:"How long, such as 90s, 2h or 3d; at most 366d. The default is 365d, but 24h for force-up and with reboot."`
+	For    string `json:"for,omitempty" maxLength:"20" doc:"How long, such as 90s, 2h or 3d; at most 366d. The default is 365d, but 24h for force-up and with reboot. A drain or maintenance without this field also ends 24 hours after its server has gone."`
 	Reason string `json:"reason,omitempty" maxLength:"200" doc:"Why; required, but not in a dry run."`
 	Author string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
 	DryRun bool   `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`
@@ -103,6 +104,8 @@ func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRe
 		return e, err
 	}
 	o.Author = c.Author(req.Author)
+	hasNoEnd := req.For == "" && !req.Reboot
+	o.EndsWithServer = hasNoEnd && o.Action.IsAbsence() && feature.OrdersEndWithServer.In(v.State.Format())
 	if slices.Contains([]string{rota.PlannedAuthor, rota.FailoverAuthor, RebootAuthor}, o.Author) {
 		return e, problem(http.StatusUnprocessableEntity, "author %q: rota uses this name for its own overrides; choose another", o.Author)
 	}
@@ -504,7 +507,8 @@ func consequencesOf(v *status.View, e state.Event) []explain.Consequence {
 	subjects := e.Subjects()
 	canLast := func(id rota.EndpointID) bool {
 		svc := v.State.Service(id.Service)
-		return v.State.Shift(id.Service).Runs() || svc != nil && svc.Policy.Failback.TakesPerson()
+		hasRoles := svc != nil && (svc.Policy.Failback.TakesPerson() || svc.Policy.ExpectUp > 0)
+		return hasRoles || v.State.Shift(id.Service).Runs()
 	}
 	sameService := func(a, b rota.EndpointID) bool { return a.Service == b.Service }
 	if !slices.ContainsFunc(slices.CompactFunc(slices.Clone(subjects), sameService), canLast) {

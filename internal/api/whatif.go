@@ -176,9 +176,14 @@ func (s *Writer) requestedOrder(c auth.Caller, v *status.View, in WhatIfRequest)
 		req.DryRun = true
 		e, _, err = s.requestedFailover(c, v, req)
 	case in.Failback != nil:
-		if e, services, err = s.requestedFailback(c, v, *in.Failback); len(e.Failback) == 0 {
-			return nil, services, err
+		f, err := s.requestedFailback(c, v, *in.Failback)
+		if len(f.names) == 0 && len(f.refused) > 0 {
+			err = f.refusal()
 		}
+		if err != nil || len(f.event.Failback) == 0 {
+			return nil, f.names, err
+		}
+		e, services = f.event, f.names
 	default:
 		e, err = s.requestedEndOfFailover(c, v, EndFailoverRequest{Match: in.EndFailover})
 	}

@@ -95,6 +95,12 @@ func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 				_, err := pb.raft.AppendLocal(ctx, state.Event{Kind: state.EventPublished, Actor: cfg.Node.Name, Published: &done})
 				return err
 			},
+			Hold: func(ctx context.Context, zone rota.Name, failovers []state.Failover) (uint64, error) {
+				reason := cfg.Node.Name + " found the standby in " + p.Name + " when it took over " + zone.Short()
+				hold := state.Event{Kind: state.EventHold, Actor: "the zone's former owner", Reason: reason, Failovers: failovers}
+				done, err := pb.raft.AppendLocal(ctx, hold)
+				return done.Index, err
+			},
 			Recent:  func(zone rota.Name) []publish.PastWrite { return pb.recentChanges(p.Name, zone) },
 			Confirm: pb.confirmLeader, CountLongStops: pb.countLongStops, Now: pb.raft.Now, Frozen: pb.whyFrozen, Pair: pb.pairing.optionsOf(p),
 			Log: pb.log.With("component", "publish"), Jitter: pb.jitter,

@@ -119,8 +119,12 @@ func (e *Entry) see(now time.Time, x sighting, wait time.Duration) {
 		if f.FailedOver {
 			e.lastResort = f.LastResort && !f.OnStandby
 		}
-		if isFirstSight { // what the receiver knows of a last resort is not stored, and a restart must repeat no message
-			e.toldDrained = e.lastResort
+		e.servers = ""
+		if f.Level == status.LevelOutage {
+			e.servers = f.Servers(f.About[x.about])
+		}
+		if isFirstSight { // what the receiver knows of the servers is not stored, and a restart must repeat no message
+			e.toldDrained, e.toldServers = e.lastResort, e.servers
 		}
 	}
 	if e.toldLevel == "" && e.level != "" { // a problem that has ended during a restart has no level

@@ -62,6 +62,8 @@ type Entry struct {
 	urgent      bool         // like level
 	toldUrgent  bool         // like toldLevel
 	toldDrained bool         // lastResort, like toldLevel
+	servers     string       // Finding.Servers during an outage; empty: there is no outage, or no server works
+	toldServers string       // servers, like toldLevel
 	ended       string       // kind whose end this node has told
 	endedAlerts []Alert      // with that
 
@@ -82,11 +84,17 @@ func (e *Entry) open() string { return cmp.Or(e.Tried, e.Told) }
 // present reports whether the problem was seen at the last look.
 func (e *Entry) present() bool { return e.Now != "" && !e.held }
 
-// worsened reports whether the problem has a worse level than the receiver knows, has become urgent, or has left
-// only a drained server. Its kind may be the same.
+// worsened reports whether the problem has a worse level than the receiver knows, has become urgent, has left only a
+// drained server, or has moved the clients. Its kind may be the same.
 func (e *Entry) worsened() bool {
 	urgency, drained := count(e.toldUrgent)-count(e.urgent), count(e.toldDrained)-count(e.lastResort)
-	return e.Told != "" && cmp.Or(e.level.Compare(e.toldLevel), urgency, drained) < 0
+	return e.Told != "" && cmp.Or(e.level.Compare(e.toldLevel), urgency, drained, -count(e.hasMoved())) < 0
+}
+
+// hasMoved reports whether the clients get other servers than the last message about an outage has said. A failover is
+// less severe than the outage, so it would otherwise cause no message.
+func (e *Entry) hasMoved() bool {
+	return e.servers != "" && e.toldServers != "" && e.servers != e.toldServers
 }
 
 // anyOpen reports whether the receiver may believe that some problem lasts.
@@ -183,6 +191,9 @@ func (m Memory) After(now time.Time, n *News) Memory {
 		}
 		if o := open[e.ID]; o != nil {
 			e.again, e.toldDrained = false, o.lastResort || o.away && e.toldDrained
+			if !o.away {
+				e.toldServers = o.servers
+			}
 			e.toldLevel, e.toldUrgent, e.Alerts = o.Level, o.alert.Urgent || o.alert.Incident == "" && e.urgent, []Alert{o.alert}
 		} else {
 			e.ended, e.endedAlerts, e.toldLevel, e.Alerts = e.open(), e.alerts(), "", nil

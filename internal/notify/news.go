@@ -44,7 +44,8 @@ type Open struct {
 	changed  bool    // the receiver may not know it as it is
 	page     string  // see View.pageOf
 
-	lastResort bool // as in Entry
+	lastResort bool   // as in Entry
+	servers    string // likewise
 }
 
 // Past is a problem that is over.
@@ -137,7 +138,8 @@ func (n *News) addPresent(e *Entry) {
 		n.Better = n.Better && rank(e.Now) < rank(e.Told) && !e.worsened()
 	}
 	n.Open = append(n.Open, Open{
-		ID: e.ID, Name: e.Name, Kind: e.Now, Since: e.Since, Level: e.level, changed: isNew, lastResort: e.lastResort,
+		ID: e.ID, Name: e.Name, Kind: e.Now, Since: e.Since, Level: e.level, changed: isNew,
+		lastResort: e.lastResort, servers: e.servers,
 	})
 }
 

@@ -62,7 +62,11 @@ func stepOf(r *http.Request) string {
 }
 
 func (o order) request(of subject) api.OverrideRequest {
-	return api.OverrideRequest{Match: of.Match, Action: o.Action, For: o.For, Reason: o.Reason}
+	request := api.OverrideRequest{Match: of.Match, Action: o.Action, For: o.For, Reason: o.Reason}
+	if rota.Action(o.Action).IsAbsence() && o.For == preselectedLength(o.Action) {
+		request.For = "" // The person has chosen no duration, so the order also ends with its server.
+	}
+	return request
 }
 
 // orderKind has the words for an action: Text on the button that leads to its preview, and Button on the preview.

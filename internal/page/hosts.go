@@ -106,7 +106,7 @@ func (t *tally) add(st *state.State, svc *rota.Service, sel *selection.Selection
 	switch {
 	case takenOut || candidate.Health == rota.Draining:
 		t.out++
-	case selection.ExpectationOf(svc, sel).Down(&candidate):
+	case st.ExpectationOf(svc, sel).Down(&candidate):
 	case candidate.Health == rota.Down:
 		t.down++
 	case candidate.Health == rota.Unknown || candidate.Cause == selection.CauseDisputed:

@@ -30,6 +30,11 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*provider.Reason, error
 		return nil, fmt.Errorf("%w: %w", r, err)
 	}
 	z.longStops = lapses
+	if old.Owner != "" && !z.o.isOwn(old) {
+		if whole, err := z.adoptFailovers(ctx, d); whole != nil || err != nil {
+			return whole, err
+		}
+	}
 	if old.Alone != "" && z.o.isOwn(old) {
 		if whole := z.learnAloneWrites(ctx, d, old); whole != nil {
 			return whole, nil

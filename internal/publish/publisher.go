@@ -58,6 +58,9 @@ type Options struct {
 
 	// Record is called for each write, after the changed records were read again. If it fails, the error is only logged.
 	Record func(context.Context, state.Published) error
+	// Hold commits an EventHold with the failovers that the former owner of a zone has made, and returns its index.
+	// Nil: the state takes no events.
+	Hold func(ctx context.Context, zone rota.Name, failovers []state.Failover) (index uint64, err error)
 	// Recent returns the writes to a zone in at least the last rota.MaxChangePer, also those of former leaders, the oldest first. If it is
 	// nil, the change limit starts anew with each leader.
 	Recent func(zone rota.Name) []PastWrite
@@ -135,6 +138,9 @@ func New(o Options) *Publisher {
 	}
 	if o.Record == nil {
 		o.Record = func(context.Context, state.Published) error { return nil }
+	}
+	if o.Hold == nil {
+		o.Hold = func(context.Context, rota.Name, []state.Failover) (uint64, error) { return 0, nil }
 	}
 	if o.Recent == nil {
 		o.Recent = func(rota.Name) []PastWrite { return nil }

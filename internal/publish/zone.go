@@ -69,6 +69,8 @@ type fenceState struct {
 	longStops   uint64          // the result of CountLongStops when the leadership was last confirmed
 	imported    uint64          // the index of the newest instruction when this node last took over the zone
 	question    ownerQuestion
+
+	adopted map[rota.Name]bool // the names whose hold was taken over from the former owner; each gets only one
 }
 
 // readState is what the reads have found in the zone.
@@ -125,6 +127,7 @@ func newZone(o Options, name rota.Name, term uint64) *zone {
 	z.foreignSets = index{}
 	z.refused = map[unit]*refusal{}
 	z.repairs = map[rota.Key]rota.RRset{}
+	z.adopted = map[rota.Name]bool{}
 	z.created = o.Now()
 	_, z.checksRight = provider.RightCheckerOf(o.Backend)
 

@@ -17,6 +17,10 @@ type Override struct {
 	Set      time.Time  `json:"set"`
 	Expires  time.Time  `json:"expires"`
 	Match    string     `json:"match,omitempty"` // the pattern by which it was set together with others
+
+	EndsWithServer bool   `json:"ends_with_server,omitempty" doc:"The order names no duration, so it ends 24 hours after its server has gone."`
+	Host           string `json:"host,omitempty" doc:"With ends_with_server: the registered host that had the address."`
+	ServerGone     bool   `json:"server_gone,omitempty" doc:"With ends_with_server: the server has gone, and expires is shortened until it returns."`
 }
 
 // ActiveAt reports whether there is an override and it has not expired.
@@ -50,6 +54,9 @@ const (
 func (a Action) Strictness() int {
 	return slices.Index([]Action{ActionForceUp, ActionDrain, ActionMaintenance, ActionForceDown}, a)
 }
+
+// IsAbsence reports whether the action takes a server out for planned work.
+func (a Action) IsAbsence() bool { return a == ActionDrain || a == ActionMaintenance }
 
 // ParseAction reads the name of an action.
 func ParseAction(s string) (Action, error) {

@@ -68,6 +68,9 @@ const (
 	FailbackStrict    Failback = "strict" // only after EventFailback
 )
 
+// HasOnePrimary reports whether the policy is that of a database, whose clients must never get a server with old data.
+func (p Policy) HasOnePrimary() bool { return p.ExpectUp == 1 && p.Failback.IsStrict() }
+
 // TakesPerson reports whether a failover begins a hold, which EventFailback ends.
 func (f Failback) TakesPerson() bool { return f != FailbackAutomatic }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // operator is the person who gives the commands.
@@ -31,6 +32,9 @@ func (o *Outage) command(s Step) error {
 	if s.Verb == Shift {
 		return o.shift(s.Shift, ids)
 	}
+	if s.Verb == Failback {
+		return o.failBack(ids)
+	}
 	for _, e := range o.eventsFor(s, ids) {
 		e.Actor, e.Reason = operator, simulated
 		if err := o.checkDuringFreeze(e); err != nil {
@@ -41,6 +45,44 @@ func (o *Outage) command(s Step) error {
 		}
 	}
 	return nil
+}
+
+// failBack orders the failback of the services that the API would accept, and returns an error if it refuses any.
+func (o *Outage) failBack(ids []rota.EndpointID) error {
+	var names []rota.Name
+	for _, id := range ids {
+		if o.state.Service(id.Service).Policy.Failback.TakesPerson() {
+			names = append(names, id.Service)
+		}
+	}
+	names = sortedSet(names)
+	refused := o.refusedFailbacks(names)
+	if names = state.WithoutRefused(names, refused); len(names) > 0 {
+		e := state.Event{Kind: state.EventFailback, Actor: operator, Reason: simulated, Failback: names}
+		if err := o.Order(e); err != nil {
+			return &RefusedError{err}
+		}
+	}
+	if len(refused) > 0 {
+		r := refused[0]
+		return &RefusedError{fmt.Errorf("%w: %s %s", state.ErrHeld, r.Service.Short(), status.FailbackRefusalText(r))}
+	}
+	return nil
+}
+
+// refusedFailbacks returns the services that the API would still refuse after its wait for verdicts. A step takes no
+// time, so a copy of the simulation does the waiting.
+func (o *Outage) refusedFailbacks(names []rota.Name) []state.RefusedFailback {
+	refused := o.state.RefusedFailbacks(names, o.Now())
+	if len(refused) == 0 {
+		return nil
+	}
+	later, limit := o.Fork(), o.Elapsed()+state.MaxFailbackWait
+	later.Observe(nil)
+	for len(refused) > 0 && later.advanceOnce(limit) {
+		refused = later.state.RefusedFailbacks(names, later.Now())
+	}
+	return refused
 }
 
 // checkDuringFreeze refuses what the API refuses before it appends an event.
@@ -64,17 +106,6 @@ func (o *Outage) eventsFor(s Step, ids []rota.EndpointID) (out []state.Event) {
 		return []state.Event{{Kind: state.EventThaw}}
 	case Ready:
 		return []state.Event{{Kind: state.EventLift, Lift: ids}}
-	case Failback:
-		var names []rota.Name
-		for _, id := range ids {
-			if o.state.Service(id.Service).Policy.Failback.TakesPerson() {
-				names = append(names, id.Service)
-			}
-		}
-		if len(names) == 0 {
-			return nil
-		}
-		return []state.Event{{Kind: state.EventFailback, Failback: sortedSet(names)}}
 	case Apply:
 		for _, p := range o.publishers {
 			var names []rota.Name
@@ -95,6 +126,7 @@ func (o *Outage) eventsFor(s Step, ids []rota.EndpointID) (out []state.Event) {
 	for _, id := range ids {
 		e.Overrides = append(e.Overrides, rota.Override{
 			Endpoint: id, Action: action, Author: operator, Reason: simulated, Set: o.Now(), Expires: expires,
+			EndsWithServer: s.For == 0 && action.IsAbsence(),
 		})
 	}
 	return []state.Event{e}

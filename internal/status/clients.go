@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -403,9 +404,9 @@ func firstAddresses(endpoints []*rota.Endpoint) []string {
 
 // replicas returns the endpoints that are down as expect_up expects, such as the replicas of a database. They stay
 // replicas when the primary dies: if one endpoint is missing, only the endpoint that went down last has failed. If no
-// endpoint has ever passed, rota cannot tell them apart, and all count as failed.
-func replicas(svc *rota.Service, sel *selection.Selection) func(*selection.Candidate) bool {
-	expected := selection.ExpectationOf(svc, sel)
+// endpoint has ever passed, rota cannot tell them apart, and all count as failed. So does a stopped replica.
+func replicas(st *state.State, svc *rota.Service, sel *selection.Selection) func(*selection.Candidate) bool {
+	expected := st.ExpectationOf(svc, sel)
 	missing := expected.Missing()
 	if missing == 0 {
 		return expected.Down
@@ -422,6 +423,10 @@ func replicas(svc *rota.Service, sel *selection.Selection) func(*selection.Candi
 	slices.SortFunc(fell, time.Time.Compare)
 	troubleBegan := fell[len(fell)-missing]
 	return func(m *selection.Candidate) bool {
-		return expected.Down(m) || m != nil && m.Health == rota.Down && (m.New || m.Fell.Before(troubleBegan))
+		if m == nil || m.Health != rota.Down || expected.Stopped[m.Address] {
+			return false
+		}
+		hasClients := m.Serves() && sel.Family(rota.AddressType(m.Address)).Mode == selection.ModeKeep
+		return expected.Down(m) || m.New || m.Fell.Before(troubleBegan) && !hasClients
 	}
 }

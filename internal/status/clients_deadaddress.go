@@ -160,6 +160,7 @@ func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, may
 	}
 	if d.next == "" {
 		v.chooseRemedy(d, svc, sel, wanted, outlets)
+		d.advice = cmp.Or(v.promotionAdvice(svc, sel), d.advice)
 	}
 	return d
 }
@@ -208,6 +209,9 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case f.verdict.Starting && m.Health != rota.Down && !svc.Policy.FailsOverLocally():
 		k.why = "its server has just started, and has two minutes to start the application"
 		k.advice = "If the checks still fail after that time, rota fails over."
+	case len(sel.HeldBack()) > 0:
+		k.why, k.advice = heldBackText(sel), heldBackAdvice(svc, sel)
+		k.next = "rota explain " + text.ShellWord(svc.Name.Short()) // no command is right without a look at the data
 	case sel.OnlyHeldAreUp():
 		k.why, k.advice = "the standby is down, and failback: strict keeps clients from the former main server", strictAdvice(svc)
 		k.next = "rota explain " + text.ShellWord(svc.Name.Short()) // no command is right without a look at the data
@@ -333,6 +337,7 @@ func (v *evidence) drainableIn(svc *rota.Service, sel *selection.Selection) []ne
 		case v.failure(e) != nil:
 			out = append(out, e.Address)
 		case isHeld(m): // a drain sends no clients there
+		case m.Cause == selection.CauseSecondPrimary: // a drain of all dead endpoints is no decision about its data
 		case m.Health != rota.Down || m.Cause == selection.CauseForcedUp:
 			left[e.Address.Is4()] = true
 		}

@@ -7,7 +7,7 @@
 //   - The view of one moment: view.go; on a node that decides alone: withoutleader.go
 //   - The parts of an installation: services*.go, endpoints.go, checks.go, vantages.go, publishers.go
 //   - What clients get: clients*.go, freeze.go, maxrecords.go, balancing.go, places.go, explain.go
-//   - Failovers: failover.go, failback.go, crashloop.go; whether the next one would work: readiness.go
+//   - Failovers: failover.go, failback*.go, crashloop.go; whether the next one would work: readiness.go
 //   - Planned work: maintenance.go, shift.go, removedservices.go
 //   - Problems, with their kinds, causes and timing: problems*.go; how bad they are: levels.go
 //   - The faults that nodes report: troubles.go

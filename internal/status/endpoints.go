@@ -117,7 +117,7 @@ func (v *View) endpoint(svc *rota.Service, e *rota.Endpoint, cuts AnswerCuts) En
 	}
 	if m := sel.Candidate(e.Address); m != nil {
 		out.Step, out.Cause, out.InAnswer, out.Share = m.Step, m.Cause, m.Serves(), m.Share
-		out.Expected = out.Verdict == rota.Down && selection.ExpectationOf(svc, sel).Down(m)
+		out.Expected = out.Verdict == rota.Down && v.State.ExpectationOf(svc, sel).Down(m)
 		out.Omitted = cuts.Omits(e.Address.String())
 		out.Published = v.published(svc, m, sel, cuts)
 	}

@@ -17,7 +17,7 @@ import (
 // FailedBack is what a failback does to one service.
 type FailedBack struct {
 	Service string   `json:"service"`
-	Result  string   `json:"result" enum:"now,later,nothing" doc:"now: a better priority serves again; later: it will as soon as it is up; nothing: the service was not waiting."`
+	Result  string   `json:"result" enum:"now,later,nothing,refused" doc:"now: a better priority serves again; later: it will as soon as it is up; nothing: the service was not waiting; refused: its failback is strict, and would not move the clients at once."`
 	Answer  []string `json:"answer" nullable:"false" doc:"Addresses or names that may be answered afterwards."`
 	Text    string   `json:"text" doc:"The same in words for people."`
 }

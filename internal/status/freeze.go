@@ -16,12 +16,15 @@ import (
 // countDuringFreeze counts the endpoints of a service by their present health.
 func countDuringFreeze(st *state.State, svc *rota.Service, sel *selection.Selection) (health rota.StatusCounts) {
 	byFamily := map[rota.Type]rota.StatusCounts{}
+	stopped := st.ExpectationOf(svc, sel).Stopped
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		if m := sel.Candidate(e.Address); m != nil {
 			now, family := st.PresentHealth(svc.Name, e, m.Health), byFamily[rota.AddressType(e.Address)]
 			health.Add(now)
-			family.Add(now)
+			if now != rota.Down || !stopped[e.Address] {
+				family.Add(now)
+			}
 			byFamily[rota.AddressType(e.Address)] = family
 		}
 	}

@@ -280,6 +280,8 @@ func (f *Fault) Harm() string {
 	switch t := f.trouble; {
 	case f.Level != LevelOutage, f.Undone != nil:
 		return ""
+	case f.finding.Kind == problemUnexpected: // two primaries endanger the data, but clients still get a working server
+		return ""
 	case f.IsFrozenElsewhere(): // its effect does not name the node
 		return f.finding.Cause
 	case t == nil:
@@ -458,6 +460,8 @@ func (v *View) RecoveryOf(id rota.EndpointID) (out Recovery) {
 		out.At, out.Text = d.Since, "The checks pass again."
 	case v.State.IsActive(o, v.Now):
 		out.At, out.Text = o.Set, text.Clean(svc.Endpoints[i].AddressText()+" is not up again, but has an override: "+string(o.Action)+" by "+o.Author+inQuotes(o.Reason)+".")
+	case svc.Policy.ExpectUp > 0 && v.State.ReplicaHealth(&svc.Endpoints[i]) == rota.Up:
+		out.Text = svc.Endpoints[i].AddressText() + " is running as a replica."
 	case d.Status != rota.Unknown || !checked:
 		out.Text = svc.Endpoints[i].AddressText() + " is not up again, but no longer counts as failed."
 	}

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -228,6 +229,33 @@ func (f *Finding) Title() string {
 		return ""
 	}
 	return f.title()
+}
+
+// Servers identifies the servers that one of About has chosen for its clients, if that is a service. The result changes
+// with a failover or a failback, but not if one of several active servers leaves. It is empty while no server works.
+func (f *Finding) Servers(about string) string {
+	if f.state == nil {
+		return ""
+	}
+	name := rota.Name(about + ".")
+	sel := f.state.Selection(name)
+	if sel == nil {
+		return ""
+	}
+	var priorities []uint16
+	var primaries []netip.Addr
+	for _, m := range sel.Candidates() {
+		if m.Serves() && m.EffectiveHealth() == rota.Up {
+			priorities, primaries = append(priorities, m.Priority), append(primaries, m.Address)
+		}
+	}
+	switch {
+	case len(priorities) == 0:
+		return ""
+	case f.Kind == problemUnexpected: // These servers may have the same priority.
+		return fmt.Sprint(primaries[0])
+	}
+	return fmt.Sprint(slices.Max(priorities))
 }
 
 // Failure returns the words for a message that also has a Briefing.

@@ -29,6 +29,10 @@ func TestAReturnedPrimaryIsNoReasonToFailBack(t *testing.T) {
 				s.Policy.ExpectUp = c.expectUp
 				s.Safety.MinHold = 0
 			})
+			if c.expectUp == 1 { // The standby is a replica until shortly before the failover.
+				x.FailAll(time.Minute, second)
+				x.Recover(110*time.Second, second)
+			}
 			x.FailAll(2*time.Minute, first)
 			if c.stopped {
 				x.FailAll(3*time.Minute, second)

@@ -133,7 +133,7 @@ func (v *View) examine(c *serviceClass) serviceTrouble {
 
 func (v *evidence) countEndpoints(t *serviceTrouble) {
 	svc := t.Service
-	isReplica := replicas(svc, t.sel)
+	isReplica := replicas(v.State, svc, t.sel)
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		m := t.sel.Candidate(e.Address)
@@ -265,6 +265,8 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 		p.addSights(in.view.deadSights(t.dead))
 	case t.hasRecovered:
 		in.writeRecovered(p, t, sentence(in.answer(t)))
+	case len(t.failing) == 0 && len(t.sel.HeldBack()) > 0:
+		p.addCause("The primary is draining, and " + heldBackText(t.sel) + ", so " + in.answer(t) + ".")
 	case len(t.failing) == 0: // in panic because of what people, or the endpoints themselves, said
 		in.writeTakenOut(p, t)
 	default:
@@ -278,6 +280,9 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 		p.addText(in.expiredText(t))
 	}
 	p.addText(in.unmanagedText(p))
+	if t.dead == nil { // otherwise the advice about the dead address has it
+		p.addAdvice(in.view.promotionAdvice(t.Service, t.sel))
+	}
 	t.advise(p)
 }
 
@@ -300,6 +305,10 @@ func (t *serviceTrouble) advise(p *Problem) {
 	lacksPods := func(e *rota.Endpoint) bool { return e.Conditions.Unready && e.ConditionsOf != rota.ConditionsOfTarget }
 	if slices.ContainsFunc(t.failing, lacksPods) {
 		p.addAdvice("If the pods are ready, " + warningEventsCommand + " shows what is wrong with the route.")
+	}
+	if len(t.sel.HeldBack()) > 0 { // Any other advice would lead the clients to old data without a warning.
+		p.addAdvice(heldBackAdvice(t.Service, t.sel))
+		return
 	}
 	if t.dead != nil {
 		p.addAdvice(t.dead.advice)
@@ -399,6 +408,8 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 		return in.placePanicText(t)
 	case p != nil && p.Up == 0 && t.dead != nil: // the first sentence says why
 		return sentence(in.answer(t))
+	case len(t.sel.HeldBack()) > 0:
+		return "Because " + heldBackText(t.sel) + ", " + in.answer(t) + "."
 	case t.sel.OnlyHeldAreUp():
 		return "Only endpoints that wait for a failback are up, so " + in.answer(t) + "."
 	case p != nil && t.up == 0 && len(t.served.Drained) == 0:

@@ -161,7 +161,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 	out.FailedOver = out.Served.IsOnStandby() && out.Served.Read && !sel.AwaitsFailback()
 	v.setNotes(&t, written, &out)
 	v.setPolicy(svc, sel, health, &out)
-	isReplica := replicas(svc, sel)
+	isReplica := replicas(v.State, svc, sel)
 	out.Status, out.Disabled, out.Trials = v.statusWord(&t, &out.Served, word, health), sel.DisabledSince, checksOnTrial(v.State, svc)
 	var unprobed, unsaid, undecided, observed, unstable, failing endpointNotes
 	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(sel.Candidates(), waits)

@@ -9,21 +9,25 @@ psql=/usr/lib/postgresql/$version/bin/psql # Debian's wrapper would cost more th
 
 sql() { "$psql" -XAtq "host=127.0.0.1 user=postgres" -c "$1"; }
 
-# install_database ADDRESS creates a database in which only rota needs a password.
+# install_database ADDRESS creates a database in which rota and the replica need a password.
 install_database() {
 	ip route replace default via 192.0.2.1 dev eth0 onlink src "$1" &&
 		rm -rf /etc/postgresql/* /var/lib/postgresql/* &&
 		pg_createcluster "$version" main -o listen_addresses='*' -o ssl=off -o shared_buffers=16MB -- --no-sync &&
-		printf '%s\n' 'local all all peer' 'host postgres rota all scram-sha-256' 'host all,replication postgres all trust' \
-			>"/etc/postgresql/$version/main/pg_hba.conf"
+		printf '%s\n' 'local all all peer' 'host postgres rota all scram-sha-256' 'host all postgres all trust' \
+			'host replication replicator all scram-sha-256' >"/etc/postgresql/$version/main/pg_hba.conf" &&
+		su - postgres -c "umask 077; echo '*:*:*:replicator:secret' >.pgpass"
 }
 
-start_primary() { systemctl start "$database" && sql 'CREATE TABLE rows (n int PRIMARY KEY)'; }
+start_primary() {
+	systemctl start "$database" &&
+		sql "CREATE TABLE rows (n int PRIMARY KEY); CREATE ROLE replicator LOGIN REPLICATION PASSWORD 'secret'"
+}
 
 # start_replica ADDRESS replaces the data with a copy of that server, and waits until it streams.
 start_replica() {
 	rm -rf "$data" &&
-		su - postgres -c "pg_basebackup --host $1 --pgdata $data --write-recovery-conf --checkpoint fast --no-sync" &&
+		su - postgres -c "pg_basebackup --host $1 --username replicator --pgdata $data --write-recovery-conf --checkpoint fast --no-sync" &&
 		systemctl start "$database" &&
 		until [[ $(sql 'SELECT status FROM pg_stat_wal_receiver') == streaming ]]; do sleep 0.2; done
 }

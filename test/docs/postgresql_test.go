@@ -42,6 +42,8 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 			ams.must(t, "the line of the main site", "ip rule add priority 1 from 198.51.100.0/24 blackhole")
 			fra.must(t, "the power cut", "lose_power")
 			sto.do(t, step{at: "the leader is lost", command: "rota status", shown: []string{"…", "…decides alone…", "…"}})
+			alarm := "rota status -o json | grep -om1 'waits for its promotion'"
+			sto.do(t, step{at: "the alarm", command: alarm, shown: []string{"waits for its promotion"}})
 			follow("when-the-main-site-is-lost")
 			ams.must(t, "one TTL", "sleep 5")
 			ams.must(t, "rows at the new primary", "await_rows 10 "+stoDatabase)
@@ -73,7 +75,6 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 			}
 
 			follow("when-the-main-site-returns")
-			fra.must(t, "the new replica", "start_replica "+stoDatabase)
 			follow("move-back-to-the-main-site")
 			ams.must(t, "rows at the main site", "await_rows 10 "+fraDatabase)
 

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -12,7 +13,7 @@ import (
 // Consequence is an effect of a command or an edit that undoing the change does not take back.
 type Consequence struct {
 	Service string `json:"service"`
-	Code    string `json:"code" doc:"For programs: shift_ends, failed_addresses_return or needs_failback."`
+	Code    string `json:"code" doc:"For programs: shift_ends, failed_addresses_return, needs_failback or second_primary."`
 	Text    string `json:"text" doc:"For people. Its wording may change."`
 }
 
@@ -21,6 +22,7 @@ const (
 	ShiftEnds             = "shift_ends"
 	FailedAddressesReturn = "failed_addresses_return"
 	NeedsFailback         = "needs_failback"
+	SecondPrimaryServes   = "second_primary"
 )
 
 // Consequences compares the states before and after one change, and returns its lasting effects.
@@ -31,6 +33,7 @@ func Consequences(before, after *state.State) (out []Consequence) {
 		}
 	}
 	for _, n := range state.ChangedSelections(before, after) {
+		out = append(out, movesToSecondPrimary(before, after, n)...)
 		if next := after.Selection(n); next.CountHeld() > 0 && next.CountHeld() > before.Selection(n).CountHeld() {
 			out = append(out, WaitForFailback(after.Service(n)))
 		}
@@ -43,6 +46,26 @@ func WaitForFailback(v *rota.Service) Consequence {
 	name := v.Name.Short()
 	words := fmt.Sprintf("%s stays at the standby until you run `rota failback %s`", name, text.ShellWord(name))
 	return Consequence{name, NeedsFailback, words + FailbackRisk(v.Policy.Failback.IsStrict())}
+}
+
+// movesToSecondPrimary warns if the clients get an endpoint that rota has left out as a second primary.
+func movesToSecondPrimary(before, after *state.State, n rota.Name) []Consequence {
+	was, is := before.Selection(n), after.Selection(n)
+	if was == nil || is == nil {
+		return nil
+	}
+	var servers []string
+	for _, address := range slices.Concat(was.Unexpected(), was.HeldBack()) {
+		if m := is.Candidate(address); m != nil && m.Serves() {
+			servers = append(servers, address.String())
+		}
+	}
+	if len(servers) == 0 {
+		return nil
+	}
+	words := fmt.Sprintf("clients of %s get %s, which has been running as a second primary and may have old data",
+		n.Short(), strings.Join(servers, " "))
+	return []Consequence{{n.Short(), SecondPrimaryServes, words}}
 }
 
 func endOfShift(before, after *state.State, x *rota.ClientShift) []Consequence {

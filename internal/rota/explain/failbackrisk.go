@@ -16,6 +16,9 @@ func FailbackRisk(strict bool) string {
 	return ", which is safe only if the former main server has the current data"
 }
 
+// SecondPrimaryReason says why a server is held back. It follows the name of that server.
+const SecondPrimaryReason = "was already running as a primary before the failure, so it may have old data"
+
 // failbackCommand returns the command that ends the hold of the service, with its risk.
 func (v *explainedService) failbackCommand() string {
 	return "`rota failback " + v.Name.Short() + "`" + FailbackRisk(v.Policy.Failback.IsStrict())

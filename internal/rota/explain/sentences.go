@@ -122,6 +122,9 @@ var sentences = [...]sentence{
 		return v.evidence(m, "up") + fmt.Sprintf("; it is in the target of a shift, which gets %d %% of the answers", m.Shift)
 	},
 	selection.CauseShiftedAway: says("not used while a shift sends all clients to other endpoints"),
+	selection.CauseSecondPrimary: func(v *explainedService, m selection.Candidate) string {
+		return v.evidence(m, "up") + ", but held back until a person decides: it " + SecondPrimaryReason
+	},
 }
 
 func says(text string) sentence {

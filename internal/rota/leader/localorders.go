@@ -15,9 +15,6 @@ import (
 // MaxLocalOrders limits the orders of one caller and author that wait for a leader.
 const MaxLocalOrders = 100
 
-// maxFailoversInEvent keeps an EventHold within the size of a request.
-const maxFailoversInEvent = 500
-
 // Order applies a person's override, lift or failback to the local copy, and keeps it for the next leader. The event needs an
 // id and a time. It has an index if the leader has committed it; then it is kept only until this node receives it. Errors are those of State.Apply.
 func (l *Local) Order(committed *state.State, e state.Event) error {
@@ -171,7 +168,7 @@ func (l *Local) Hold(node string, failovers []state.Failover) { l.hold(node, fai
 
 // hold is Hold with the time of the decision, or zero. It is a part of the id, because the hold of one failover can shrink and grow again.
 func (l *Local) hold(node string, failovers []state.Failover, at time.Time) {
-	for some := range slices.Chunk(failovers, maxFailoversInEvent) {
+	for some := range slices.Chunk(failovers, state.MaxFailoversInEvent) {
 		e := holdEvent(node, some, at)
 		if l.enqueue(e); l.state != nil {
 			e.At = rota.Later(e.At, l.state.At()) // the copy would date a newer failover back to its own time

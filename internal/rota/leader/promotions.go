@@ -16,7 +16,7 @@ func (l *Local) followPromotions(before *state.State) {
 	var due []state.Failover
 	due, l.promotions = l.input.Committed.DuePromotions(l.promotions)
 
-	for some := range slices.Chunk(due, maxFailoversInEvent) {
+	for some := range slices.Chunk(due, state.MaxFailoversInEvent) {
 		// This does not use enqueue, because a promotion replaces no hold or failback of its service.
 		l.orders = append(l.orders, holdEvent(l.input.Report.Vantage, some, l.input.EventTime))
 	}

@@ -22,7 +22,7 @@ func (s *service) judgeStandbys() {
 		s.add(notTried(rota.ConditionStandby, "", "no endpoint passes its checks"))
 		return
 	case s.Policy.ExpectUp > 0:
-		s.add(notTried(rota.ConditionStandby, "", "with expect_up, the servers choose the next primary themselves"))
+		s.judgeReplicas()
 		return
 	case len(s.machines) == 0:
 		s.add(notTried(rota.ConditionStandby, "", "clients get none of the endpoints now"))
@@ -44,6 +44,26 @@ func (s *service) judgeStandbys() {
 	if slices.ContainsFunc(s.endpoints, unchecked) {
 		s.add(notTried(rota.ConditionStandby, "", "a standby has no required check, so rota does not know whether it works"))
 	}
+}
+
+// judgeReplicas reports a service with expect_up whose standbys are stopped or held back. rota cannot try more than that,
+// because it does not promote a replica.
+func (s *service) judgeReplicas() {
+	if heldBack := s.facts.State.Selection(s.Name).HeldBack(); len(heldBack) > 0 {
+		subject := listed(s.labelsWhere(func(e *endpoint) bool { return slices.Contains(heldBack, e.Address) }))
+		s.add(risk(NoStandby, subject, subject+" runs as a second primary, so only a person can give it the clients",
+			"make that server a replica of the server with the current data"))
+		return
+	}
+	isStopped := func(e *endpoint) bool {
+		return !e.answered && e.health == rota.Down && s.facts.State.ReplicaHealth(e.Endpoint) == rota.Down
+	}
+	mayTakeOver := func(e endpoint) bool { return !e.answered && !isStopped(&e) }
+	if len(s.labelsWhere(isStopped)) > 0 && !slices.ContainsFunc(s.endpoints, mayTakeOver) {
+		s.addStandbyDown(isStopped)
+		return
+	}
+	s.add(notTried(rota.ConditionStandby, "", "with expect_up, the servers choose the next primary themselves"))
 }
 
 // judgeFailure adds what keeps clients from leaving a machine now. It returns false if they would stay even if all other

@@ -45,6 +45,7 @@ const (
 	CauseDisputed             // the vantages disagree about it, and all of them find another endpoint up
 	CauseShiftedTo            // kept because it is in the target of a shift
 	CauseShiftedAway          // a shift gives all its clients to other endpoints
+	CauseSecondPrimary        // it is up, but was not promoted to replace the failed primary, and waits for a person
 	numCauses                 // must be the last
 )
 
@@ -97,6 +98,7 @@ var causes = [numCauses]struct {
 	CauseDisputed:       {"disputed", ByHealth},
 	CauseShiftedTo:      {"shifted-to", ByConfiguration},
 	CauseShiftedAway:    {"shifted-away", ByPreference},
+	CauseSecondPrimary:  {"second-primary", ByPreference},
 }
 
 var causeNames = func() (names [numCauses]string) {

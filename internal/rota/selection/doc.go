@@ -7,7 +7,8 @@
 //   - Input and result: input.go, selection.go, candidates.go, causes.go, status.go
 //   - The phases, for both address families: phases.go
 //   - One address family: family.go, mode.go, timers.go
-//   - Which priorities can serve: priorities.go, lostsites.go, hostnames.go, kubernetes.go, disputes.go, expectup.go
+//   - Which priorities can serve: priorities.go, lostsites.go, hostnames.go, kubernetes.go, disputes.go
+//   - Only some endpoints are meant to be up: expectup.go, secondprimary.go
 //   - The steps: steps.go, weights.go, slowstart.go, limit.go
 //   - New endpoints: warmup.go, replacedendpoints.go
 //   - Too few endpoints are up: panic.go, fallback.go, deadipv6.go

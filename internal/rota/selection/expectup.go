@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // dropUnexpected drops the surplus endpoints if more endpoints are up than expect_up allows.
@@ -38,16 +39,24 @@ func (f *family) expectedRank(m *Candidate) int {
 		return held
 	case slices.Contains(f.Primaries, m.Address):
 		return reported
-	case f.servedBefore(m):
+	case f.servedBefore(m) && !f.isStrictFailback():
 		return serving
 	}
 	return other
+}
+
+// isStrictFailback reports whether a person is ending a strict hold, and has thereby chosen the best priority.
+func (f *family) isStrictFailback() bool {
+	return f.Failback && f.policy.Failback.IsStrict() && feature.SecondPrimaries.In(f.Format)
 }
 
 // Expectation compares the endpoints of a service with Policy.ExpectUp. Without that key nothing is expected to be down, and nothing is missing.
 type Expectation struct {
 	applies              bool
 	missingV4, missingV6 int
+
+	// Stopped has the endpoints that do not even run as replicas. A selection does not know them, so the caller sets it.
+	Stopped map[netip.Addr]bool
 }
 
 // ExpectationOf compares a selection of the service with Policy.ExpectUp.
@@ -55,16 +64,18 @@ func ExpectationOf(v *rota.Service, s *Selection) Expectation {
 	if v.Policy.ExpectUp == 0 || s == nil {
 		return Expectation{}
 	}
-	return Expectation{true, s.V4.missing(v.Policy.ExpectUp), s.V6.missing(v.Policy.ExpectUp)}
+	return Expectation{applies: true, missingV4: s.V4.missing(v.Policy), missingV6: s.V6.missing(v.Policy)}
 }
 
-// missing returns how many more endpoints would have to be up; 0 for a family without any.
-func (p *FamilyPick) missing(expected int) int {
-	configured := false
+// missing returns how many more endpoints would have to be up; 0 for a family without any. During a panic, an endpoint
+// that waits for a person does not count, because it has not replaced the endpoint that has failed.
+func (p *FamilyPick) missing(policy rota.Policy) int {
+	expected, configured := policy.ExpectUp, false
 	for i := range p.Candidates {
 		if m := &p.Candidates[i]; m.Cause != CauseRemoved && m.Cause != CauseReplaced {
 			configured = true
-			expected -= rota.OneIf(m.Health == rota.Up || m.Cause == CauseForcedUp)
+			awaitsPerson := p.Mode.Panic() && (m.Cause == CauseSecondPrimary || p.bars(m, policy))
+			expected -= rota.OneIf(m.EffectiveHealth() == rota.Up && !awaitsPerson)
 		}
 	}
 	return max(expected, 0) * rota.OneIf(configured)
@@ -75,7 +86,7 @@ func (x Expectation) Missing() int { return x.missingV4 + x.missingV6 }
 
 // Down reports whether an endpoint is down as expected, such as a replica: enough others of its family are up. m may be nil.
 func (x Expectation) Down(m *Candidate) bool {
-	if !x.applies || m == nil || m.Health != rota.Down || m.Cause == CauseForcedUp {
+	if !x.applies || m == nil || m.EffectiveHealth() != rota.Down || x.Stopped[m.Address] {
 		return false
 	}
 	if m.Address.Is4() {

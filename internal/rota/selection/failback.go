@@ -1,6 +1,7 @@
 package selection
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -241,6 +242,41 @@ func (p *FamilyPick) heldFailedSince(t time.Time) bool {
 		}
 	}
 	return best < p.FailedOverTo && 2*failed > all
+}
+
+// HoldShownBy returns the hold that would explain why a DNS has only these addresses and aliases. It returns nil if the
+// DNS has a record that is no endpoint, or if no family is at a standby. It is not meant for a service with places.
+func (s *Selection) HoldShownBy(records []RR) []Held {
+	isInDNS := make(map[RR]bool, len(records))
+	for _, rr := range records {
+		isInDNS[rr] = true
+	}
+	all, known := s.Usual().OfPlace(rota.DefaultPlace), map[RR]bool{}
+	standby := map[rota.Type]uint16{}
+	for _, t := range rota.AddressTypes {
+		for _, m := range all.Family(t).Candidates {
+			rr := RR{Address: m.Address}
+			if m.IsAlias() {
+				rr = RR{Target: m.Alias}
+			}
+			if isInDNS[rr] {
+				known[rr], standby[t] = true, betterPriority(standby[t], m.Priority)
+			}
+		}
+	}
+	if len(known) < len(isInDNS) {
+		return nil
+	}
+	var held []netip.Addr
+	for _, t := range rota.AddressTypes {
+		// A family without records follows the other family. For example, the standby may have no IPv6 address.
+		inUse := cmp.Or(standby[t], standby[rota.TypeA], standby[rota.TypeAAAA])
+		held = append(held, all.Family(t).Addresses(func(m Candidate) bool { return m.Priority < inUse })...)
+	}
+	if len(held) == 0 {
+		return nil
+	}
+	return []Held{{Addresses: held}}
 }
 
 // KeptOutByHold returns a function that reports whether a candidate serves nobody, and waits for a failback.

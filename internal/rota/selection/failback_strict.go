@@ -18,6 +18,9 @@ func (p *FamilyPick) bars(m *Candidate, policy rota.Policy) bool {
 	return policy.Failback.IsStrict() && m.Priority < p.FailedOverTo
 }
 
+// isBarred reports whether a strict hold bars candidate i, or the candidate is held back as a second primary.
+func (f *family) isBarred(i int) bool { return f.endpoints[i].Override == barredOverride }
+
 // allBarred reports whether a strict hold bars every endpoint of the family.
 func (f *family) allBarred() bool {
 	return f.hold.isStrict() && !hasStandby(f.candidates, f.hold.standby)
@@ -138,9 +141,9 @@ func (f *family) modeWithoutStandby() Mode {
 
 // neededStrictHold returns the priority of a standby that gets clients in next, or 0 if no hold needs to begin.
 //
-// Suppose that a person fails back while the main server is still down. The standby keeps all clients, but no new hold
-// begins, so the clients return as soon as the main server is up. An edit ends this exception, because the edit may
-// have made the service strict, or added a new main server.
+// Suppose that a failback from a node without a leader arrives while the main server still counts as down. The standby
+// keeps all clients, but no new hold begins, so the clients return as soon as the main server is up. An edit ends this
+// exception, because the edit may have made the service strict, or added a new main server.
 func neededStrictHold(prev, next *Selection, d Decision) uint16 {
 	isConfigured := func(m *Candidate) bool { return m.Cause != CauseRemoved }
 	mainPriority, _ := bestPriorityWhere(slices.Concat(next.V4.Candidates, next.V6.Candidates), isConfigured)

@@ -53,6 +53,7 @@ func (in Input) selectForEachPlace(prev *Selection, prevSites *rota.SiteMap) *Se
 type Decision struct {
 	Now      time.Time // During a freeze, the time stays at the beginning of the freeze.
 	Index    uint64    // This is the index of the event that causes the decision.
+	Format   int       // This is the format of events, which says which rules apply: see the package feature.
 	Frozen   bool      // A freeze keeps the health of all endpoints as it is.
 	Local    bool      // This node decides without a leader.
 	Released bool      // A person has allowed publishers to write addresses that were never up.
@@ -86,6 +87,7 @@ type EndpointState struct {
 	order        int    // For a place, this is the distance of the site, from SiteMap.Order.
 	Health       rota.Status
 	Since        time.Time      // The verdict that decides the health has existed since this time.
+	UpSince      time.Time      // This is the last change of any required check. It is set only with Policy.HasOnePrimary.
 	Unreachable  bool           // The endpoint is down because of a timeout or a failed connection.
 	Closed       bool           // The endpoint is down, and accepts no connection. See rota.Verdict.Closed.
 	Disputed     bool           // The vantages disagree about a check, and all undisputed checks are up.
@@ -128,7 +130,8 @@ func (s *EndpointState) fillHealth(m, old *Candidate) {
 // SelectsLike reports whether Select cannot tell two endpoints apart, although they belong to different services.
 func (s EndpointState) SelectsLike(o EndpointState) bool {
 	sameEndpoint := s.Endpoint == o.Endpoint && s.Address == o.Address && s.Priority == o.Priority
-	sameHealth := s.Health == o.Health && s.Since.Equal(o.Since) && s.Recovered == o.Recovered
+	sameTimes := s.Since.Equal(o.Since) && s.UpSince.Equal(o.UpSince)
+	sameHealth := s.Health == o.Health && sameTimes && s.Recovered == o.Recovered
 	sameReach := s.Unreachable == o.Unreachable && s.Closed == o.Closed && slices.Equal(s.UnreachableFrom, o.UnreachableFrom)
 	sameDoubts := s.Trial == o.Trial && s.Disputed == o.Disputed && s.Withdrawals.equal(o.Withdrawals)
 	sameWeight := s.Weight == o.Weight && s.LoadShare == o.LoadShare

@@ -164,7 +164,7 @@ func (f *family) usableLeaving() (usable []*Candidate) {
 		if f.count.draining > 0 && f.takenOut(i) {
 			continue
 		}
-		if m := &f.candidates[i]; !f.hold.bars(m) {
+		if m := &f.candidates[i]; !f.isBarred(i) {
 			usable = append(usable, m)
 		}
 	}

@@ -29,6 +29,7 @@ func chooseOnce(v *rota.Service, endpoints []EndpointState, prev *Selection, d D
 	c := newChooser(v, prev, d)
 	c.addEndpoints(endpoints)
 	c.findHolds()
+	c.holdBackSecondPrimaries()
 	c.assessFamilies()
 	c.chooseCommonPriority()
 	c.prepareFallback()

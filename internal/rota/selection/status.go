@@ -24,11 +24,12 @@ func (s *Selection) WarmingUp() bool { return s.V4.Mode == ModeWarmup || s.V6.Mo
 func (s *Selection) HasPanicMode() bool { return s.V4.Mode.Panic() || s.V6.Mode.Panic() }
 
 // Count counts the endpoints that no person took out by the health that the steps use. An endpoint that is up but waits
-// for a failback does not count in a panic, because it cannot end the panic.
+// for a person does not count in a panic, because it cannot end the panic.
 func (p *FamilyPick) Count() (c rota.StatusCounts) {
 	for i := range p.Candidates {
 		m := &p.Candidates[i]
-		if p.Mode.Panic() && m.Step == StepPriority && m.Priority < p.FailedOverTo {
+		awaitsFailback := m.Step == StepPriority && m.Priority < p.FailedOverTo
+		if p.Mode.Panic() && awaitsFailback || m.Cause == CauseSecondPrimary {
 			continue
 		}
 		if m.Cause.Origin() != ByPerson && m.Cause != CauseReplaced && m.Cause != CauseRemoved {
@@ -146,11 +147,12 @@ func LostSitesOf(v *rota.Service, s *Selection) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(LostSites(v, &s.V4), LostSites(v, &s.V6)))))
 }
 
-// OnlyHeldAreUp reports whether the standby is down, and a strict hold keeps the clients from the endpoints that are up.
+// OnlyHeldAreUp reports whether the endpoint that has the clients is down, and all endpoints that are up wait for a
+// person: a strict hold bars them, or they are held back as second primaries.
 func (s *Selection) OnlyHeldAreUp() bool {
-	isHeld := func(m Candidate) bool { return m.Cause == CauseAwaitsFailback }
+	isHeld := func(m Candidate) bool { return m.Cause == CauseAwaitsFailback || m.Cause == CauseSecondPrimary }
 	isUp := func(m Candidate) bool {
-		return m.EffectiveHealth() == rota.Up && (m.Serves() || m.Step != StepPriority)
+		return m.EffectiveHealth() == rota.Up && m.Step != StepPriority && m.Cause != CauseSecondPrimary
 	}
 	if !s.HasPanicMode() {
 		return false

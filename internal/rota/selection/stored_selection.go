@@ -111,6 +111,8 @@ func (c Cause) storedAs() Cause {
 		return CauseDown
 	case CauseAwaitsFailback, CauseUnexpected, CauseFartherSite, CauseNoClients, CauseOtherType, CauseShiftedAway:
 		return CauseLowerPriority
+	case CauseSecondPrimary:
+		return CauseNotLastGood
 	case CausePending:
 		return CauseWaiting
 	case CauseDisputed:

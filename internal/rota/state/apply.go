@@ -65,6 +65,7 @@ func (s *State) applyOne(e Event, known ServiceList) (*State, error) {
 	}
 	t.followPlaceholders()
 	t.followFailovers()
+	t.followServers()
 	next.load.follow(t.before, next.Catalog(), t.respecified)
 	if t.now.Before(s.at) {
 		// The clock went back: whatever waits for a time that is now far away is decided again, and so are overrides.

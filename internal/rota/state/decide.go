@@ -131,7 +131,7 @@ func (t *transaction) keepsRecords(was, v *rota.Service) bool {
 func (t *transaction) input(v *rota.Service, endpoints []selection.EndpointState) selection.Input {
 	s := t.state
 	d := selection.Decision{
-		Now: t.now, Index: s.index, Local: s.DecidesAlone(),
+		Now: t.now, Index: s.index, Format: s.Format(), Local: s.DecidesAlone(),
 		Failback: t.failingBack[v.Name], Released: t.releasing[v.Name], Edited: t.respecified[v.Name],
 		KeptHolds: immutable.Value(s.keptHolds, v.Name), FullShift: s.fullShift(v, endpoints),
 		Primaries: t.primaries[v.Name],
@@ -189,6 +189,9 @@ func (t *transaction) endpointStates(p *packedService, health *Health) []selecti
 		}
 		t.state.excuseStarting(p, out[i].Address, asked)
 		setHealth(&out[i], t.state.Catalog(), asked, trial)
+		if v.Policy.HasOnePrimary() {
+			out[i].UpSince = lastChange(asked)
+		}
 		out[i].ApplyConditions()
 	}
 	if v.HasFlattened() {

@@ -16,7 +16,7 @@ import (
 // followed alone.
 type Failover struct {
 	Service rota.Name        `json:"service"`
-	Began   time.Time        `json:"began,omitzero"` // zero: before format 9
+	Began   time.Time        `json:"began,omitzero"` // zero: not known, so any failback is newer
 	Held    []selection.Held `json:"held,omitempty"` // only in an EventHold
 
 	EndedShift *rota.ClientShift `json:"ended_shift,omitempty"` // only in an EventHold, in place of Held
@@ -25,6 +25,9 @@ type Failover struct {
 	// place of Held. They begin no hold.
 	Primaries []netip.Addr `json:"primaries,omitempty"`
 }
+
+// MaxFailoversInEvent keeps an EventHold within the size of a request.
+const MaxFailoversInEvent = 500
 
 // FailoverOf returns the failover that a service waits in, without Held, and false if there is none.
 func (s *State) FailoverOf(n rota.Name) (Failover, bool) {
@@ -60,6 +63,20 @@ func (s *State) FailoversSince(earlier *State) (out []Failover) {
 		}
 	}
 	return out
+}
+
+// FailoverShownBy returns the failover that another installation must have made if a DNS has only these records for a
+// service. It returns false if this state already has that hold, or knows of a failback, which is the newer decision.
+func (s *State) FailoverShownBy(n rota.Name, records []selection.RR) (Failover, bool) {
+	sel := s.Selection(n)
+	if sel == nil || s.isOver(Failover{Service: n}) {
+		return Failover{}, false
+	}
+	held := sel.HoldShownBy(records)
+	if len(held) == 0 || len(held[0].Addresses) <= sel.CountHeld() {
+		return Failover{}, false
+	}
+	return Failover{Service: n, Held: held}, true
 }
 
 // failBack lets services return to their best priority, as soon as that has enough endpoints up. It ends no failover but the one that the person saw.

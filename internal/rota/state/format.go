@@ -19,7 +19,21 @@ func (e *Event) Format() int {
 	if anyHasCauses(e.Verdicts) || inBackup {
 		return int(feature.VoteCauses)
 	}
-	return rota.OldestFormat
+	inBackup = e.Backup != nil && (anyEndsWithServer(e.Backup.Overrides) || anyEndsWithServer(e.Backup.Weaker))
+	if anyEndsWithServer(e.Overrides) || anyEndsWithServer(e.Ends) || inBackup {
+		return int(feature.OrdersEndWithServer)
+	}
+	format := rota.OldestFormat
+	for i := range e.Following { // They are applied with this event.
+		format = max(format, e.Following[i].Format())
+	}
+	return format
+}
+
+func anyEndsWithServer(overrides []rota.Override) bool {
+	return slices.ContainsFunc(overrides, func(o rota.Override) bool {
+		return o.EndsWithServer || o.Host != "" || o.ServerGone
+	})
 }
 
 func anyHasCauses(verdicts []rota.Verdict) bool {

@@ -78,7 +78,7 @@ var fieldFormats = map[string]map[int]string{
 	"Node":              {12: "id name site gone unmet"},
 	"NodeKey":           {12: "node hash"},
 	"NodeZones":         {12: "node edited zones known keys serials"},
-	"Override":          {12: "endpoint action author reason set expires match"},
+	"Override":          {12: "endpoint action author reason set expires match", 13: "ends_with_server host server_gone"},
 	"PlaceSelection":    {12: "v4 v6 alias"},
 	"Policy":            {12: "answers pick slow_start_ns families failback expect_up place stay balance spill_above without_leader"},
 	"Prerequisite":      {12: "absent data others equal"},

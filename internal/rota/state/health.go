@@ -159,6 +159,7 @@ func (h *Health) worstOf(c *Catalog, n rota.Name, e *rota.Endpoint) decidingVerd
 // DecidingVerdict returns the verdict that decides the health of an endpoint: the first of the worst of its required checks. During a freeze
 // this is the verdict of today, too. onTrial means that it is down but does not count, because no endpoint has passed the check yet. ok is
 // false if the endpoint has no required check. Conditions that overrule the checks are returned as a verdict.
+// For a stopped replica, the verdict is that of an observing check.
 func (s *State) DecidingVerdict(n rota.Name, e *rota.Endpoint) (v rota.Verdict, onTrial, ok bool) {
 	worst := s.health.worstOf(s.Catalog(), n, e)
 	if health, reason := e.Overrule(worst.status); reason != "" {
@@ -168,7 +169,11 @@ func (s *State) DecidingVerdict(n rota.Name, e *rota.Endpoint) (v rota.Verdict, 
 		}
 		return v, false, true
 	}
-	return s.Verdict(worst.target), worst.trial, worst.target != ""
+	v = s.Verdict(worst.target)
+	if stop, isStopped := s.stopOfReplica(n, e, v); isStopped && !worst.trial {
+		v = stop
+	}
+	return v, worst.trial, worst.target != ""
 }
 
 // PresentVerdict returns the verdict that says whether an endpoint works now, also during a freeze or under an override.
@@ -226,6 +231,14 @@ func withdrawals(asked []askedTarget) (w selection.Withdrawals) {
 		return selection.Withdrawals{}
 	}
 	return w
+}
+
+// lastChange returns when the last of these verdicts changed, or zero if there are none.
+func lastChange(asked []askedTarget) (last time.Time) {
+	for _, a := range asked {
+		last = rota.Later(a.since, last)
+	}
+	return last
 }
 
 // setHealth sets the health of an endpoint and the lowest weight that it asks for, from these verdicts. Without a check it is up.

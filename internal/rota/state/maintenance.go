@@ -19,7 +19,7 @@ func CheckWindow(w *rota.Window) error {
 		return fmt.Errorf("lasts %v: want more than 0 and at most 366 days", w.For)
 	case w.Every < 0 || w.Every > 0 && w.Every <= w.For:
 		return fmt.Errorf("begins again before it ends, so it would never end")
-	case w.Action != rota.ActionDrain && w.Action != rota.ActionMaintenance:
+	case !w.Action.IsAbsence():
 		return fmt.Errorf("unknown action %q: want drain or maintenance", w.Action)
 	}
 	for _, pattern := range w.Match {

@@ -81,6 +81,7 @@ func (t *transaction) override(e Event) error {
 		}
 	}
 	e.Overrides = t.currentOverrides(t.state.Catalog().forAllNames(e.Overrides), e.Author)
+	t.state.hosts.noteHosts(e.Overrides)
 	if e.Guarded {
 		if lost := append(rules.AllTakenOut(e.Overrides, e.Author, t.now), rules.OnlyDownLeft(e.Overrides, e.Author, t.now)...); len(lost) > 0 {
 			return fmt.Errorf("%w: %s would have no serving address left", ErrHeld, lost[0].Short())

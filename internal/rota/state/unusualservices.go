@@ -171,7 +171,7 @@ func (s *State) CountEndpoints(v *rota.Service, now time.Time) (health rota.Stat
 	if sel == nil {
 		return health, 0
 	}
-	endpoints, expected := v.Indexed().ByAddress, selection.ExpectationOf(v, sel)
+	endpoints, expected := v.Indexed().ByAddress, s.ExpectationOf(v, sel)
 	health.TooFew = expected.Missing() > 0
 	for _, all := range [][]selection.Candidate{sel.V4.Candidates, sel.V6.Candidates, sel.Unpublishable} {
 		for i := range all {

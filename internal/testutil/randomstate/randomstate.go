@@ -204,6 +204,7 @@ func Event(t *rapid.T, s *state.State, plain bool) state.Event {
 			e.Overrides[0].Author = rapid.SampledFrom([]string{"alice", "bob"}).Draw(t, "author")
 			e.Author = rapid.SampledFrom([]string{"", e.Overrides[0].Author}).Draw(t, "whose are replaced")
 			e.Guarded = rapid.Bool().Draw(t, "guarded")
+			e.Overrides[0].EndsWithServer = e.Overrides[0].Action.IsAbsence() && e.Guarded
 		}
 		return e
 	case 3:

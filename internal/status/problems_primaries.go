@@ -1,0 +1,73 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// When the primary of a database fails, rota waits for a person. This file says what that person has to do.
+
+// heldBackText says which servers rota holds back, as a clause.
+func heldBackText(sel *selection.Selection) string {
+	return "rota holds back the second primary " + humanize.Names(stringsOf(sel.HeldBack()), maxNamed)
+}
+
+// heldBackAdvice says why a second primary gets no clients, and names both ways to end the outage.
+func heldBackAdvice(svc *rota.Service, sel *selection.Selection) string {
+	heldBack := sel.HeldBack()
+	servers := humanize.Names(stringsOf(heldBack), maxNamed)
+	command := "rota force up " + text.ShellWord(svc.Name.Short()+"/"+heldBack[0].String())
+	if canFailOverTo(sel, sel.Candidate(heldBack[0])) {
+		command = "rota failover " + text.ShellWord(svc.Name.Short())
+	}
+	return fmt.Sprintf("%s %s. Repair the failed primary, or, only if %s has the current data, run `%s --reason promoted`.",
+		servers, explain.SecondPrimaryReason, servers, command)
+}
+
+// canFailOverTo reports whether `rota failover`, which drains the best priority, would give a standby the clients.
+func canFailOverTo(sel *selection.Selection, standby *selection.Candidate) bool {
+	isBetter := func(m selection.Candidate) bool { return m.Priority < standby.Priority }
+	return sel.FailedOverTo() == 0 && slices.ContainsFunc(sel.Candidates(), isBetter)
+}
+
+// promotionAdvice names the replicas that run while no primary is up. It is empty if there are none.
+func (v *evidence) promotionAdvice(svc *rota.Service, sel *selection.Selection) string {
+	if svc.Policy.ExpectUp != 1 {
+		return ""
+	}
+	var replicas []*rota.Endpoint
+	needsFailback := false
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		m := sel.Candidate(e.Address)
+		if m == nil {
+			continue
+		}
+		if v.State.PresentHealth(svc.Name, e, m.Health) != rota.Down {
+			return ""
+		}
+		if !v.isTakenOut(svc.Name, e) && v.State.ReplicaHealth(e) == rota.Up {
+			replicas = append(replicas, e)
+			needsFailback = needsFailback || svc.Policy.Failback.IsStrict() && m.Priority < sel.FailedOverTo()
+		}
+	}
+	if len(replicas) == 0 {
+		return ""
+	}
+	servers := humanize.Names(addressesOf(replicas), maxNamed)
+	advice := "The replica " + servers + " is running, and waits for its promotion."
+	if len(replicas) > 1 {
+		advice = "The replicas " + servers + " are running, and wait for a promotion."
+	}
+	advice += " rota promotes no server. Before you promote a replica, make sure that the primary is really down."
+	if needsFailback {
+		advice += " If you promote the former main server, also run `rota failback " + text.ShellWord(svc.Name.Short()) + "`."
+	}
+	return advice
+}
