@@ -107,6 +107,10 @@ func (f failback) forServices(v *status.View, services []rota.Name) failback {
 
 // retry returns the order for the services that were refused, in a later view.
 func (f failback) retry(v *status.View) failback {
+	if v.State == f.view.State {
+		f.names = nil // The same services are refused, and the others have had their order.
+		return f
+	}
 	var services []rota.Name
 	for _, r := range f.refused {
 		if v.State.ServiceList().Has(r.Service) {

@@ -70,7 +70,7 @@ func heldText(x *status.ServiceView) string {
 	case x.AwaitsFailback:
 		return fmt.Sprintf("rota has failed over to %s automatically. Now %s is up again. The clients will return when you fail back.", standby, better) + caution
 	case x.FailedOverTo != 0:
-		return fmt.Sprintf("rota has failed over to %s automatically. The clients can return when %s is up.", standby, better) + caution
+		return fmt.Sprintf("rota has failed over to %s automatically. The clients return only after a failback, and when %s is up.", standby, better) + caution
 	}
 	return ""
 }

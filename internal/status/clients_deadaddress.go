@@ -210,7 +210,7 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 		k.why = "its server has just started, and has two minutes to start the application"
 		k.advice = "If the checks still fail after that time, rota fails over."
 	case len(sel.HeldBack()) > 0:
-		k.why, k.advice = heldBackText(sel), heldBackAdvice(svc, sel)
+		k.why, k.advice = heldBackText(sel), v.heldBackAdvice(svc, sel)
 		k.next = "rota explain " + text.ShellWord(svc.Name.Short()) // no command is right without a look at the data
 	case sel.OnlyHeldAreUp():
 		k.why, k.advice = "the standby is down, and failback: strict keeps clients from the former main server", strictAdvice(svc)

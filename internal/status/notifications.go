@@ -388,7 +388,7 @@ func (in *situation) failureOf(f *Finding) Failure {
 	in.addRepeated(&p, first.failing)
 	p.addText(in.expiredText(first))
 	p.addText(in.unmanagedText(&f.Problem))
-	first.advise(&p)
+	first.advise(in.view, &p)
 	return Failure{Services: g.subject(), Text: text.Clean(humanize.CheckText(p.Text))}
 }
 

@@ -19,12 +19,15 @@ func heldBackText(sel *selection.Selection) string {
 }
 
 // heldBackAdvice says why a second primary gets no clients, and names both ways to end the outage.
-func heldBackAdvice(svc *rota.Service, sel *selection.Selection) string {
+func (v *evidence) heldBackAdvice(svc *rota.Service, sel *selection.Selection) string {
 	heldBack := sel.HeldBack()
 	servers := humanize.Names(stringsOf(heldBack), maxNamed)
 	command := "rota force up " + text.ShellWord(svc.Name.Short()+"/"+heldBack[0].String())
 	if canFailOverTo(sel, sel.Candidate(heldBack[0])) {
 		command = "rota failover " + text.ShellWord(svc.Name.Short())
+	}
+	if v.takesNoOrders {
+		command += " --here"
 	}
 	return fmt.Sprintf("%s %s. Repair the failed primary, or, only if %s has the current data, run `%s --reason promoted`.",
 		servers, explain.SecondPrimaryReason, servers, command)

@@ -283,7 +283,7 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 	if t.dead == nil { // otherwise the advice about the dead address has it
 		p.addAdvice(in.view.promotionAdvice(t.Service, t.sel))
 	}
-	t.advise(p)
+	t.advise(in.view, p)
 }
 
 // writeEmpty describes a service without endpoints.
@@ -300,14 +300,14 @@ func (in *situation) writeEmpty(p *Problem, t *serviceTrouble) {
 }
 
 // advise adds what helps against a broken route, a family that a host does not serve, dead addresses in the answer, and a panic.
-func (t *serviceTrouble) advise(p *Problem) {
+func (t *serviceTrouble) advise(v *View, p *Problem) {
 	p.addAdvice(t.familyAdvice())
 	lacksPods := func(e *rota.Endpoint) bool { return e.Conditions.Unready && e.ConditionsOf != rota.ConditionsOfTarget }
 	if slices.ContainsFunc(t.failing, lacksPods) {
 		p.addAdvice("If the pods are ready, " + warningEventsCommand + " shows what is wrong with the route.")
 	}
 	if len(t.sel.HeldBack()) > 0 { // Any other advice would lead the clients to old data without a warning.
-		p.addAdvice(heldBackAdvice(t.Service, t.sel))
+		p.addAdvice(v.heldBackAdvice(t.Service, t.sel))
 		return
 	}
 	if t.dead != nil {

@@ -260,7 +260,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 		p.addText(in.expiredText(first))
 	}
 	p.addText(in.unmanagedText(p))
-	first.advise(p)
+	first.advise(in.view, p)
 	p.addServices()
 }
 

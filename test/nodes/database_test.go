@@ -145,6 +145,34 @@ func TestSecondPrimaryWaitsForAPerson(t *testing.T) {
 	}
 }
 
+func TestNodeWithoutALeaderHoldsBackASecondPrimary(t *testing.T) {
+	withDatabase(t, 2, asInTheGuide, func(t *testing.T, db database) {
+		db.set(stoServer, primary, 2*time.Minute)
+		db.Nodes[0].Kill()
+		db.set(fraServer, stopped, time.Minute)
+		db.wantClientsAt(fraServer)
+		db.set(stoServer, stopped, 20*time.Second)
+		db.set(stoServer, primary, 20*time.Second)
+		db.wantClientsAt(fraServer)
+		statustest.Mentions(t, db.problems(), "holds back the second primary", "`rota failover db.example.test --here --reason")
+
+		db.Must(db.node.Request("POST failover", api.FailoverRequest{Match: databaseName, Reason: "promoted", Here: true}, nil))
+		time.Sleep(20 * time.Second)
+		db.wantClientsAt(stoServer)
+	})
+}
+
+// The verdict on the promoted replica stays "down" while the votes are tied, so its old time is no time as a primary.
+func TestDisputedPromotionIsNoSecondPrimary(t *testing.T) {
+	withDatabase(t, 2, asInTheGuide, func(t *testing.T, db database) {
+		db.SetStatus(rota.Down, db.Nodes[0].Name+" "+stoServer)
+		time.Sleep(2 * time.Minute)
+		db.set(fraServer, stopped, 20*time.Second)
+		db.set(stoServer, primary, time.Minute)
+		db.wantClientsAt(stoServer)
+	})
+}
+
 func TestPreviewOfADrainWarnsOfASecondPrimary(t *testing.T) {
 	withDatabase(t, 1, asInTheGuide, func(t *testing.T, db database) {
 		db.set(stoServer, primary, 2*time.Minute)

@@ -87,7 +87,7 @@ type EndpointState struct {
 	order        int    // For a place, this is the distance of the site, from SiteMap.Order.
 	Health       rota.Status
 	Since        time.Time      // The verdict that decides the health has existed since this time.
-	UpSince      time.Time      // This is the last change of any required check. It is set only with Policy.HasOnePrimary.
+	UpSince      time.Time      // All required checks have passed since this time. It is set only with Policy.HasOnePrimary.
 	Unreachable  bool           // The endpoint is down because of a timeout or a failed connection.
 	Closed       bool           // The endpoint is down, and accepts no connection. See rota.Verdict.Closed.
 	Disputed     bool           // The vantages disagree about a check, and all undisputed checks are up.

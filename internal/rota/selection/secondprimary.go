@@ -125,11 +125,13 @@ func (f *family) holdBackSecondPrimaries(own, other primary) {
 	}
 }
 
-// isChosenByPerson reports whether a person has forced candidate i up, or is ending the hold that has kept it out.
+// isChosenByPerson reports whether a person has forced candidate i up, or is ending the hold that has kept it out as the
+// main server. A failback says nothing about a priority between the main server and the standby that had the clients.
 func (f *family) isChosenByPerson(i int) bool {
 	m := &f.candidates[i]
-	failsBackToIt := f.Failback && m.Priority < f.prev.FailedOverTo
-	return m.Cause == CauseForcedUp || failsBackToIt
+	isPreferred := func(e rota.Endpoint) bool { return e.Priority < m.Priority && !rota.HasState(e) }
+	endsItsHold := f.Failback && m.Priority < f.prev.FailedOverTo
+	return m.Cause == CauseForcedUp || endsItsHold && !slices.ContainsFunc(f.service.Endpoints, isPreferred)
 }
 
 // isSecondPrimary reports whether candidate i works, but was not promoted to replace the primary that was lost at a time.

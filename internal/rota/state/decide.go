@@ -189,7 +189,7 @@ func (t *transaction) endpointStates(p *packedService, health *Health) []selecti
 		}
 		t.state.excuseStarting(p, out[i].Address, asked)
 		setHealth(&out[i], t.state.Catalog(), asked, trial)
-		if v.Policy.HasOnePrimary() {
+		if passes := out[i].Health == rota.Up || out[i].Health == rota.Draining; passes && v.Policy.HasOnePrimary() {
 			out[i].UpSince = lastChange(asked)
 		}
 		out[i].ApplyConditions()

@@ -88,11 +88,10 @@ func (s *State) judgeFailback(v *rota.Service, standby uint16, now time.Time) (r
 		r.Override = s.Override(rota.EndpointID{Service: v.Name, Address: takenOut[0]})
 	case !moves && len(down) > 0:
 		r.Obstacle, r.Endpoints = MainIsDown, down
-	case v.Policy.ExpectUp > 0 && len(standbysUp)+len(after.Unexpected()) > 0:
+	case v.Policy.HasOnePrimary() && len(standbysUp) > 0: // A drained standby counts too, because it may have the clients.
 		r.Obstacle, r.Endpoints = SecondPrimaryUp, standbysUp
-		if len(standbysUp) == 0 {
-			r.Endpoints = after.Unexpected()
-		}
+	case len(after.Unexpected()) > 0:
+		r.Obstacle, r.Endpoints = SecondPrimaryUp, after.Unexpected()
 	case !moves:
 		r.Obstacle = MainIsDown
 	default:
