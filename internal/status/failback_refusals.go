@@ -26,7 +26,7 @@ func FailbackRefusalText(r state.RefusedFailback) string {
 	servers := humanize.Names(stringsOf(r.Endpoints), maxNamed)
 	switch {
 	case r.Obstacle == state.SecondPrimaryUp:
-		return stays + servers + " also passes the checks as a primary, and the main server may lack its data. " +
+		return stays + "the server " + servers + " also passes the checks as a primary, and the main server may lack its data. " +
 			"Make the main server a replica. When it has caught up, stop " + servers + ", promote the main server" + again
 	case r.Obstacle == state.MainIsTakenOut && r.Override.IsConfigured():
 		return stays + "the main server " + servers + " has `state: " + string(r.Override.Action) + "`. Remove that key" + again

@@ -47,6 +47,9 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 			p.addCause(sentence(unexpectedNote(svc, sel)))
 			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
 			p.addAdvice("If only one of these servers should accept writes, check all of them now.")
+			if svc.Policy.HasOnePrimary() {
+				p.addAdvice(secondPrimaryAdvice)
+			}
 		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
 			p.Kind, p.Since = problemDegraded, sel.At
 			p.addCause(fmt.Sprintf("It has too few endpoints for expect_up: %d.", svc.Policy.ExpectUp))

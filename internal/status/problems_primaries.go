@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -13,6 +12,10 @@ import (
 
 // When the primary of a database fails, rota waits for a person. This file says what that person has to do.
 
+// secondPrimaryAdvice is for the time in which the primary still works.
+const secondPrimaryAdvice = "Unless you have just promoted the server that is left out, stop it or make it a replica. " +
+	"Until then, do not drain the server that has the clients, because they would get old data."
+
 // heldBackText says which servers rota holds back, as a clause.
 func heldBackText(sel *selection.Selection) string {
 	return "rota holds back the second primary " + humanize.Names(stringsOf(sel.HeldBack()), maxNamed)
@@ -21,7 +24,6 @@ func heldBackText(sel *selection.Selection) string {
 // heldBackAdvice says why a second primary gets no clients, and names both ways to end the outage.
 func (v *evidence) heldBackAdvice(svc *rota.Service, sel *selection.Selection) string {
 	heldBack := sel.HeldBack()
-	servers := humanize.Names(stringsOf(heldBack), maxNamed)
 	command := "rota force up " + text.ShellWord(svc.Name.Short()+"/"+heldBack[0].String())
 	if canFailOverTo(sel, sel.Candidate(heldBack[0])) {
 		command = "rota failover " + text.ShellWord(svc.Name.Short())
@@ -29,8 +31,8 @@ func (v *evidence) heldBackAdvice(svc *rota.Service, sel *selection.Selection) s
 	if v.takesNoOrders {
 		command += " --here"
 	}
-	return fmt.Sprintf("%s %s. Repair the failed primary, or, only if %s has the current data, run `%s --reason promoted`.",
-		servers, explain.SecondPrimaryReason, servers, command)
+	return "The second primary " + explain.SecondPrimaryReason + ". Repair the failed primary, or, only if the second " +
+		"primary has the current data, run `" + command + " --reason promoted`."
 }
 
 // canFailOverTo reports whether `rota failover`, which drains the best priority, would give a standby the clients.
@@ -65,8 +67,9 @@ func (v *evidence) promotionAdvice(svc *rota.Service, sel *selection.Selection) 
 	}
 	servers := humanize.Names(addressesOf(replicas), maxNamed)
 	advice := "The replica " + servers + " is running, and waits for its promotion."
-	if len(replicas) > 1 {
-		advice = "The replicas " + servers + " are running, and wait for a promotion."
+	if len(replicas) > 1 { // One server may have two addresses.
+		advice = "A replica is running at " + servers + ", and waits for its promotion. " +
+			"If these are several servers, choose the server with the newest data."
 	}
 	advice += " rota promotes no server. Before you promote a replica, make sure that the primary is really down."
 	if needsFailback {

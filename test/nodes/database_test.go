@@ -176,6 +176,7 @@ func TestDisputedPromotionIsNoSecondPrimary(t *testing.T) {
 func TestPreviewOfADrainWarnsOfASecondPrimary(t *testing.T) {
 	withDatabase(t, 1, asInTheGuide, func(t *testing.T, db database) {
 		db.set(stoServer, primary, 2*time.Minute)
+		statustest.Mentions(t, db.problems(), "do not drain the server that has the clients")
 		var reply api.OverrideReply
 		db.Must(db.node.Request("POST overrides", api.OverrideRequest{Match: fraServer, Action: "drain", DryRun: true}, &reply))
 		statustest.Mentions(t, fmt.Sprint(reply.Consequences), stoServer+", which has been running as a second primary")

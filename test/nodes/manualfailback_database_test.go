@@ -19,9 +19,9 @@ const withStrictDatabases = nodetest.TwoSites + `  vault.lb.test: {endpoints: [1
     check: "tcp://{}:83", publish: dns, policy: {expect_up: 1, failback: strict, without_leader: failover}}
 `
 
-// The standby's site is lost while it has the primary. The guide then drains the standby, because the next leader still
-// knows it as the primary. After a failback alone, that leader would keep the standby when both servers pass the check.
-func TestFailbackAndDrainKeepClientsFromALostStandby(t *testing.T) {
+// The standby's site is lost while it has the primary. The guide then forces the standby down, because the next leader
+// still knows it as the primary.
+func TestFailbackAndOverrideKeepClientsFromALostStandby(t *testing.T) {
 	nodetest.InModes(t, "two", withStrictDatabases, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
 		first, names := c.Nodes[0], []string{"vault", "ledger"}
 		c.SetStatus(rota.Down, mainDatabase)
@@ -37,8 +37,8 @@ func TestFailbackAndDrainKeepClientsFromALostStandby(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		for _, name := range names {
 			failBackHere(first, name)
-			drain := api.OverrideRequest{Match: name + ".lb.test/" + standbyDatabase, Action: "drain", Reason: "a test", Here: true}
-			c.Must(first.Request("POST overrides", drain, nil))
+			lost := api.OverrideRequest{Match: name + ".lb.test/" + standbyDatabase, Action: "force-down", Reason: "a test", Here: true}
+			c.Must(first.Request("POST overrides", lost, nil))
 			first.WantAnswer(name, mainDatabase, 5*time.Second)
 		}
 

@@ -51,7 +51,7 @@ func (s *service) judgeStandbys() {
 func (s *service) judgeReplicas() {
 	if heldBack := s.facts.State.Selection(s.Name).HeldBack(); len(heldBack) > 0 {
 		subject := listed(s.labelsWhere(func(e *endpoint) bool { return slices.Contains(heldBack, e.Address) }))
-		s.add(risk(NoStandby, subject, subject+" runs as a second primary, so only a person can give it the clients",
+		s.add(risk(NoStandby, subject, "a second primary runs at "+subject+", so only a person can give it the clients",
 			"make that server a replica of the server with the current data"))
 		return
 	}
@@ -63,7 +63,7 @@ func (s *service) judgeReplicas() {
 		s.addStandbyDown(isStopped)
 		return
 	}
-	s.add(notTried(rota.ConditionStandby, "", "with expect_up, the servers choose the next primary themselves"))
+	s.add(notTried(rota.ConditionStandby, "", "with expect_up, a failover needs a promotion, which rota does not perform"))
 }
 
 // judgeFailure adds what keeps clients from leaving a machine now. It returns false if they would stay even if all other
