@@ -21,6 +21,7 @@ type EndpointView struct {
 	Verdict   rota.Status       `json:"verdict" enum:"up,down,draining,unknown" doc:"What the quorum holds: the worst of the required checks."`
 	Trial     bool              `json:"on_trial,omitempty" doc:"No endpoint has passed the check that is down yet, so that this does not count."`
 	Expected  bool              `json:"expected_down,omitempty" doc:"It is down as expected: as many others are up as expect_up says."`
+	Stopped   bool              `json:"stopped_replica,omitempty" doc:"In a service with expect_up: it is out of the answer, and also fails all its checks with role observe."`
 	Unstable  bool              `json:"unstable,omitempty" doc:"It stays up although many probes of this node fail."`
 	Votes     VotesView         `json:"votes"`
 	Since     time.Time         `json:"since,omitzero" doc:"Since when the verdict holds."`
@@ -117,7 +118,9 @@ func (v *View) endpoint(svc *rota.Service, e *rota.Endpoint, cuts AnswerCuts) En
 	}
 	if m := sel.Candidate(e.Address); m != nil {
 		out.Step, out.Cause, out.InAnswer, out.Share = m.Step, m.Cause, m.Serves(), m.Share
-		out.Expected = out.Verdict == rota.Down && v.State.ExpectationOf(svc, sel).Down(m)
+		expectation := v.State.ExpectationOf(svc, sel)
+		out.Expected = out.Verdict == rota.Down && expectation.Down(m)
+		out.Stopped = out.Verdict == rota.Down && expectation.Stopped[e.Address] && !m.Serves()
 		out.Omitted = cuts.Omits(e.Address.String())
 		out.Published = v.published(svc, m, sel, cuts)
 	}

@@ -83,7 +83,7 @@ func withoutSwitchedOff(all []status.EndpointView) []status.EndpointView {
 // restart of the host, so the endpoint must pass a later probe than in first, its view when the command began. planOf
 // returns the plan of a publisher for a service, or nil.
 func readyStep(e, first status.EndpointView, planOf func(publisher, service string) *api.Plan) (step string, done bool) {
-	if e.Expected {
+	if e.Expected || e.Stopped {
 		return replicaStep(e.Observed, first.Observed)
 	}
 	probed := !e.Passed.IsZero() || e.Last != rota.Unknown
