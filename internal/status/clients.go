@@ -427,6 +427,7 @@ func replicas(st *state.State, svc *rota.Service, sel *selection.Selection) func
 			return false
 		}
 		hasClients := m.Serves() && sel.Family(rota.AddressType(m.Address)).Mode == selection.ModeKeep
-		return expected.Down(m) || m.New || m.Fell.Before(troubleBegan) && !hasClients
+		wasIdleBefore := m.Fell.Before(troubleBegan) && !hasClients
+		return expected.Down(m) || m.New || wasIdleBefore
 	}
 }

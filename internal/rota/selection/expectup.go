@@ -86,7 +86,11 @@ func (x Expectation) Missing() int { return x.missingV4 + x.missingV6 }
 
 // Down reports whether an endpoint is down as expected, such as a replica: enough others of its family are up. m may be nil.
 func (x Expectation) Down(m *Candidate) bool {
-	if !x.applies || m == nil || m.EffectiveHealth() != rota.Down || x.Stopped[m.Address] {
+	if !x.applies || m == nil {
+		return false
+	}
+	mayBeReplica := m.EffectiveHealth() == rota.Down && !x.Stopped[m.Address]
+	if !mayBeReplica {
 		return false
 	}
 	if m.Address.Is4() {

@@ -39,7 +39,11 @@ type RefusedFailback struct {
 func (s *State) RefusedFailbacks(services []rota.Name, now time.Time) (refused []RefusedFailback) {
 	for _, n := range services {
 		v, before := s.Service(n), s.Selection(n)
-		if v == nil || before == nil || !v.Policy.Failback.IsStrict() || before.FailedOverTo() == 0 {
+		if v == nil || before == nil {
+			continue
+		}
+		hasStrictHold := v.Policy.Failback.IsStrict() && before.FailedOverTo() != 0
+		if !hasStrictHold {
 			continue
 		}
 		// Such a service follows the last leader's verdicts, which cannot show that the main server has been promoted.
