@@ -30,7 +30,7 @@ type OverrideRequest struct {
 	Reason string `json:"reason,omitempty" maxLength:"200" doc:"Why; required, but not in a dry run."`
 	Author string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
 	DryRun bool   `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`
-	Force  bool   `json:"force,omitempty" doc:"Even if a service then has no address of a family left, or none that is up. The last answer is kept until another endpoint serves, unless on_all_down is none."`
+	Force  bool   `json:"force,omitempty" doc:"Even if a service then has no address of a family left, or none that is up, or only a second primary. The last answer is kept until another endpoint serves, unless on_all_down is none."`
 	Here   bool   `json:"here,omitempty" doc:"If nothing can be committed: act on the name server of this node, and give the order to the next leader."`
 	Reboot bool   `json:"reboot,omitempty" doc:"For the drain of a server that shuts down: leave out the endpoints that should not move, instead of refusing. The author is rota reboot."`
 }
@@ -202,10 +202,31 @@ func replacedOverrides(st *state.State, now time.Time, e state.Event) []rota.Ove
 	return out
 }
 
-// refusalOf returns why overrides would be refused: a service would have no endpoint left to answer with. It
+// refusalOf returns why overrides would be refused: a service would have no fit endpoint left to answer with. It
 // returns nil if they would not.
 func refusalOf(st *state.State, e state.Event, now time.Time) *rota.Refusal {
-	return cmp.Or(leftEmpty(st, e.Overrides, e.Author, now), leftAllDown(st, e.Overrides, e.Author, now))
+	return cmp.Or(
+		leftEmpty(st, e.Overrides, e.Author, now),
+		leftAllDown(st, e.Overrides, e.Author, now),
+		leftToSecondPrimary(st, e.Overrides),
+	)
+}
+
+// leftToSecondPrimary returns the refusal for taking out a database's working primary while a second primary runs, or nil.
+// A drain looks harmless, but it would send the clients to a server that may have old data.
+func leftToSecondPrimary(st *state.State, overrides []rota.Override) *rota.Refusal {
+	for _, o := range overrides {
+		svc, sel := st.Service(o.Endpoint.Service), st.Selection(o.Endpoint.Service)
+		if sel == nil || len(sel.Unexpected()) == 0 || !svc.Policy.HasOnePrimary() {
+			continue
+		}
+		if m := sel.Candidate(o.Endpoint.Address); m != nil && m.Serves() {
+			cause := fmt.Sprintf("clients of %s would get %s, which is running as a second primary and may have old data",
+				svc.Name.Short(), sel.Unexpected()[0])
+			return &rota.Refusal{Held: true, Cause: cause, Remedy: rota.ForceTakesOut}
+		}
+	}
+	return nil
 }
 
 // leftEmpty returns the refusal for services of which an address family would have no endpoint left, or nil.

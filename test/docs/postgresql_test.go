@@ -75,6 +75,7 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 			}
 
 			follow("when-the-main-site-returns")
+			rebuildOnTheWrongServer(t, m)
 			follow("move-back-to-the-main-site")
 			ams.must(t, "rows at the main site", "await_rows 10 "+fraDatabase)
 
@@ -87,6 +88,19 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 			}
 		})
 	}
+}
+
+// rebuildOnTheWrongServer pastes the commands for the old primary into the shell of the new primary.
+func rebuildOnTheWrongServer(t *testing.T, m machines) {
+	t.Helper()
+	var commands []string
+	for _, s := range blocksOf(t, postgreSQLGuide+"#when-the-main-site-returns")[1] {
+		commands = append(commands, s.command)
+	}
+	if out := m["sto"].output(t, strings.Join(commands, "; ")); !strings.Contains(out, "WRONG SERVER") {
+		t.Errorf("the commands have printed %q", out)
+	}
+	m["ams"].must(t, "rows after the mistake", "await_rows 10 "+stoDatabase)
 }
 
 // startAlone restarts the node of the new primary while the main site is down again, and then brings that site back.

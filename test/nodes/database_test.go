@@ -173,12 +173,16 @@ func TestDisputedPromotionIsNoSecondPrimary(t *testing.T) {
 	})
 }
 
-func TestPreviewOfADrainWarnsOfASecondPrimary(t *testing.T) {
+func TestDrainInFavorOfASecondPrimaryNeedsForce(t *testing.T) {
 	withDatabase(t, 1, asInTheGuide, func(t *testing.T, db database) {
 		db.set(stoServer, primary, 2*time.Minute)
 		statustest.Mentions(t, db.problems(), "do not drain the server that has the clients")
+		const request = `{"match": "%s", "action": "drain", "reason": "update", "dry_run": true}`
+		db.node.WantRefusal("POST overrides", fmt.Sprintf(request, fraServer), stoServer+", which is running as a second primary")
 		var reply api.OverrideReply
-		db.Must(db.node.Request("POST overrides", api.OverrideRequest{Match: fraServer, Action: "drain", DryRun: true}, &reply))
+		db.Must(db.node.Request("POST overrides", api.OverrideRequest{Match: stoServer, Action: "drain", DryRun: true}, &reply))
+		forced := api.OverrideRequest{Match: fraServer, Action: "drain", DryRun: true, Force: true}
+		db.Must(db.node.Request("POST overrides", forced, &reply))
 		statustest.Mentions(t, fmt.Sprint(reply.Consequences), stoServer+", which has been running as a second primary")
 	})
 }
