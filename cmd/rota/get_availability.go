@@ -23,7 +23,7 @@ const availabilityHelp = "The figures are those of the web page. They are calcul
 // availability is what `rota get availability` shows.
 func availability() resource {
 	r := listOf("availability", "/api/v1/availability", 0,
-		[]string{"SERVICE", "AVAILABILITY", "LOST", "INCIDENTS", "MAIN SERVER", "NOT OBSERVED"},
+		[]string{"SERVICE", "AVAILABILITY", "NOT OBSERVED", "LOST", "INCIDENTS", "MAIN SERVER"},
 		availabilityRow, func(x api.NameAvailability) string { return x.Service })
 	r.warnings, r.isLegend = availabilityNotes, true
 	r.extend = func(c *cobra.Command) func(url.Values, []string) {
@@ -45,6 +45,9 @@ func availabilityRow(x api.NameAvailability, _ time.Time) []string {
 	if x.Percent != nil {
 		lost = wholeSeconds(x.Unavailable).String()
 	}
+	if x.Inexact {
+		lost = "about " + lost
+	}
 	if x.Main.Count > 0 {
 		mainServer = api.PercentText(x.Main.Percent)
 	}
@@ -54,7 +57,7 @@ func availabilityRow(x api.NameAvailability, _ time.Time) []string {
 	if x.AtLeast {
 		incidents = "at least " + incidents
 	}
-	return []string{x.Service, x.Text(), lost, incidents, mainServer, humanize.Span(wholeSeconds(x.Unobserved))}
+	return []string{x.Service, x.Text(), humanize.Span(wholeSeconds(x.Unobserved)), lost, incidents, mainServer}
 }
 
 // wholeSeconds rounds a duration, but never to zero.
@@ -78,6 +81,9 @@ func availabilityNotes(answer []byte) (string, error) {
 	}
 	if slices.ContainsFunc(report.Items, func(x api.NameAvailability) bool { return x.Assumed }) {
 		notes += "≤ means that this node did not read the DNS during a failure, so the real figure may be lower.\n"
+	}
+	if slices.ContainsFunc(report.Items, func(x api.NameAvailability) bool { return x.Inexact }) {
+		notes += "\"about\" means that rota knows only the sum of the losses around an end of the period. Whole months are exact.\n"
 	}
 	if slices.ContainsFunc(report.Items, func(x api.NameAvailability) bool { return x.AtLeast }) {
 		notes += "\"at least\" means that rota had no room to store all incidents, or all names of a large incident.\n"

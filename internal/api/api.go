@@ -79,6 +79,7 @@ type Options struct {
 	Backups      Backups                                               // nil: none
 	Operator     Operator                                              // changes the cluster; nil: this node runs alone
 	Probes       func(id rota.TargetID) (status.TargetProbes, bool)    // this node's last probes of a target
+	FirstFailure func(id rota.TargetID) time.Time                      // as probe.Prober.FirstFailure
 	ProbeOnce    func(ctx context.Context, t rota.Target) status.Probe // probes once, independently of the schedule; nil: this node probes nothing
 	Config       func() []byte                                         // the current configuration as YAML, without secrets
 	ConfigDigest func() string                                         // its config.Config.TextDigest; needed with Config

@@ -94,7 +94,7 @@ func (u Uptime) Text() string {
 
 type availabilityInput struct {
 	Name  []string `query:"name,explode" maxItems:"1000" doc:"Domain name of a service; may be repeated. Default: all services that the caller may read."`
-	Since string   `query:"since" default:"30d" maxLength:"40" doc:"A date in UTC such as 2027-01-01, a time, or how long ago. At most 90 days ago."`
+	Since string   `query:"since" default:"30d" maxLength:"40" doc:"A date in UTC such as 2027-01-01, a time, or how long ago. At most 400 days ago."`
 	Until string   `query:"until" maxLength:"40" doc:"Likewise. A date means the beginning of that day. Default: now."`
 }
 
@@ -117,7 +117,7 @@ func (s *Reader) getAvailability(ctx context.Context, in *availabilityInput) (*A
 		all := s.o.History.AvailabilityBetween(svc.Name, since, until)
 		row := NameAvailability{Service: svc.Name.Short(), Uptime: all[0].Periods[0], Main: MainServersOf(st, svc, all)}
 		row.Unobserved = row.Period - row.Observed
-		row.Incidents, row.AtLeast = incidents.Of(svc)
+		row.Incidents, row.AtLeast = incidents.Of(svc.Name)
 		out.Items = append(out.Items, row)
 	}
 	return out, nil
@@ -162,12 +162,12 @@ func (in *availabilityInput) period(now time.Time) (since, until time.Time, err 
 	if in.Until == "" || until.After(now) {
 		until = now
 	}
-	oldest := now.Add(-history.KeptDays * day).UTC().Truncate(time.Second)
+	oldest := now.Add(-history.AvailabilityDays * day).UTC().Truncate(time.Second)
 	since, until = since.UTC().Truncate(time.Second), until.UTC().Truncate(time.Second)
 	switch {
 	case since.Before(oldest):
 		err = problem(http.StatusUnprocessableEntity, "since %q: rota stores only the last %d days; use %[2]dd, or a date after %[3]s",
-			in.Since, history.KeptDays, oldest.Format(time.DateOnly))
+			in.Since, history.AvailabilityDays, oldest.Format(time.DateOnly))
 	case !since.Before(until):
 		err = problem(http.StatusUnprocessableEntity, "since %q: want a time before the end of the period, which is %s",
 			in.Since, until.Format(time.RFC3339))

@@ -149,10 +149,10 @@ func TestAvailabilityReport(t *testing.T) {
 	}
 
 	for query, want := range map[string]string{
-		"since=91d":                         "only the last 90 days; use 90d, or a date after 2026-08-16",
-		"since=400d":                        "only the last 90 days",
+		"since=401d":                        "only the last 400 days; use 400d, or a date after 2025-10-10",
+		"since=4000d":                       "only the last 400 days",
 		"since=-1h":                         "want a duration",
-		"since=2026-08-16":                  "only the last 90 days",
+		"since=2025-10-10":                  "only the last 400 days",
 		"since=2026-12-01":                  "before the end of the period",
 		"since=2026-10-02&until=2026-10-02": "before the end of the period",
 		"until=2026-13-01":                  "want a duration",

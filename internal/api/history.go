@@ -29,12 +29,12 @@ type History interface {
 }
 
 // AvailabilityPeriods are the periods for which the API and the pages give the availability.
-var AvailabilityPeriods = []time.Duration{day, 7 * day, 90 * day}
+var AvailabilityPeriods = []time.Duration{day, 7 * day, 90 * day, history.AvailabilityDays * day}
 
 // Availability says for how long a name, or one of its endpoints alone, has worked.
 type Availability struct {
 	Endpoint netip.Addr `json:"endpoint,omitzero" doc:"Absent: the name, with the effect of its failovers."`
-	Periods  []Uptime   `json:"periods" nullable:"false" doc:"The last 24 hours, 7 days and 90 days."`
+	Periods  []Uptime   `json:"periods" nullable:"false" doc:"The last 24 hours, 7 days, 90 days and 400 days."`
 }
 
 // Uptime is the availability in one period.
@@ -44,6 +44,7 @@ type Uptime struct {
 	Unavailable time.Duration `json:"unavailable_ns" doc:"Calculated from checks and TTLs. For a name, each moment counts with the share of the clients that had no working endpoint."`
 	Percent     *float64      `json:"percent,omitempty" doc:"The available part of the observed time. Absent: nothing was observed."`
 	Assumed     bool          `json:"assumed,omitempty" doc:"This node did not read the DNS during a failure, so the real availability may be lower."`
+	Inexact     bool          `json:"inexact,omitempty" doc:"The period begins or ends within a time whose losses are stored only as a sum, so unavailable_ns is an estimate. Whole months in UTC are exact."`
 }
 
 // StoredHistory is the History in a store.
@@ -81,7 +82,7 @@ func withPercents(all []history.Availability, periods ...time.Duration) (out []A
 	for _, x := range all {
 		a := Availability{Endpoint: x.Endpoint}
 		for i, p := range x.Periods {
-			u := Uptime{Period: periods[i], Observed: p.Observed, Unavailable: p.Unavailable, Assumed: p.Assumed}
+			u := Uptime{Period: periods[i], Observed: p.Observed, Unavailable: p.Unavailable, Assumed: p.Assumed, Inexact: p.Inexact}
 			if p.Observed > 0 {
 				u.Percent = new(100 * (1 - p.Unavailable.Seconds()/p.Observed.Seconds()))
 			}

@@ -17,7 +17,7 @@ func TestIncidentsOfALimitedToken(t *testing.T) {
 	o := optionsOf(x)
 	o.Incidents = new(incident.Journal)
 	o.Incidents.Observe(x.Sources.View())
-	id := o.Incidents.List(x.State().Service("api.example.org."), o.Now())[0].ID
+	id := o.Incidents.List(incident.Query{Service: "api.example.org."}, o.Now())[0].ID
 	for _, c := range []struct {
 		limit       rota.Name
 		query, want string

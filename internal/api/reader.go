@@ -30,7 +30,8 @@ func newReader(o Options) *Reader {
 	s.sources = status.Sources{
 		Node: o.Node, Now: o.Now, State: o.LocalState, Records: s.Records, Reports: o.Reports, Cluster: o.Cluster,
 		Publishers: o.Publishers, NameServer: o.NameServer, Proof: o.Proof, Agreement: o.Agreement, Probes: o.Probes, Cuts: o.Cuts,
-		LastSeen: o.LastSeen, Removal: o.Removal, Unstable: o.Unstable, Failover: o.Failover, Judge: o.Judge,
+		FirstFailure: o.FirstFailure,
+		LastSeen:     o.LastSeen, Removal: o.Removal, Unstable: o.Unstable, Failover: o.Failover, Judge: o.Judge,
 		Frozen: o.Frozen, Answered: o.Answered, OrdersHere: o.AppendHere != nil,
 		SiteCountries: o.SiteCountries, OldTTLs: o.OldTTLs, Repeating: o.Repeating, Crashing: o.Crashing, CutOff: o.CutOff,
 	}

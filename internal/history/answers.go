@@ -147,14 +147,24 @@ func (x *service) setHealth(e *endpointAccount, next Answered, at uint32, observ
 	if e.Health == next.Health {
 		return
 	}
-	x.account.Meter = x.meterUntil(at, observed)
 	since := at
 	if e.Health == Up && next.Health == Down {
 		since = within(next.Failed, e.Meter.end(), at)
-		x.account.Meter.add(piece{End: at, Lost: x.clientTime(e.Share, since, at, observed)})
+		x.addPastLoss(e.Share, since, at, observed)
 	}
+	x.account.Meter = x.meterUntil(at, observed)
 	e.Meter = e.meterUntil(since, observed)
 	e.Health = next.Health
+}
+
+// addPastLoss adds what a share of the clients has lost between the first failed probe and the verdict.
+func (x *service) addPastLoss(of share, from, to uint32, observed series) {
+	if month, _ := monthOf(to); from < month && month < to && x.account.Meter.end() <= month {
+		x.addPastLoss(of, from, month, observed)
+		from = month
+	}
+	x.account.Meter = x.meterUntil(to, observed)
+	x.account.Meter.add(piece{End: to, Lost: x.clientTime(of, from, to, observed)})
 }
 
 // setShares records how the clients are divided. next has an element for each endpoint of the service.

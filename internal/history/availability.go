@@ -12,6 +12,7 @@ type Uptime struct {
 	Observed    time.Duration
 	Unavailable time.Duration // for a name, each moment counts with the share of the clients that it affects
 	Assumed     bool          // Unavailable may be too small, because this node did not read the DNS during a failure
+	Inexact     bool          // the period begins or ends within a time whose losses are stored only as a sum
 }
 
 // Availability has an Uptime for each period that was asked for.
@@ -72,35 +73,36 @@ func (s *Store) availability(name rota.Name, endpoints bool, now uint32, periods
 func (s *Store) SetBlind(blind bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	at := s.clock()
 	s.blind = blind
-	s.updateObserved()
+	s.updateObserved(at)
 }
 
 // updateObserved is called after a change of running or blind. The caller holds mu.
-func (s *Store) updateObserved() {
+func (s *Store) updateObserved(at uint32) {
 	state := s.running.last()
 	if s.blind {
 		state = None
 	}
-	s.observed.set(s.clock(), state)
+	s.observed.set(at, state)
 	s.observed = s.observed[max(len(s.observed)-maxObservedChanges, 0):]
 }
 
 // meterUntil returns the meter of an endpoint with the time since its last change.
 func (e *endpointAccount) meterUntil(at uint32, observed series) meter {
 	m := e.Meter
-	if m.Start == 0 || at <= m.end() {
+	if m.Start == 0 {
 		return m
 	}
-	p := piece{End: at}
-	switch e.Health {
-	case Up:
-	case Down:
-		p.Lost = 1000 * uint64(observed.secondsUp(m.end(), at))
-	default:
-		p.Unknown = observed.secondsUp(m.end(), at)
-	}
-	m.add(p)
+	m.extend(at, func(from, to uint32) piece {
+		switch e.Health {
+		case Up:
+			return piece{End: to}
+		case Down:
+			return piece{End: to, Lost: 1000 * uint64(observed.secondsUp(from, to))}
+		}
+		return piece{End: to, Unknown: observed.secondsUp(from, to)}
+	})
 	return m
 }
 
@@ -113,18 +115,14 @@ func (x *service) meterUntil(at uint32, observed series) meter {
 	}
 	failing := x.sharesWhere(func(health State) bool { return health == Down })
 	checked := x.sharesWhere(func(health State) bool { return health != None })
-	extend := func(end uint32) {
-		from := m.end()
-		if end <= from {
-			return
-		}
-		running := observed.secondsUp(from, end)
-		known := uint32((x.clientTime(checked, from, end, observed) + 999) / 1000) // rounded up, so that it covers the loss
-		m.add(piece{End: end, Unknown: running - min(known, running), Lost: x.clientTime(failing, from, end, observed)})
+	sums := func(from, to uint32) piece {
+		running := observed.secondsUp(from, to)
+		known := uint32((x.clientTime(checked, from, to, observed) + 999) / 1000) // rounded up, so that it covers the loss
+		return piece{End: to, Unknown: running - min(known, running), Lost: x.clientTime(failing, from, to, observed)}
 	}
 	cachesExpire := x.account.Changed + x.account.TTL
-	extend(min(cachesExpire, at))
-	extend(at)
+	m.extend(min(cachesExpire, at), sums)
+	m.extend(at, sums)
 	return m
 }
 

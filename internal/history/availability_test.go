@@ -214,3 +214,33 @@ func TestFileOfRelease(t *testing.T) {
 		t.Errorf("a minute after the upgrade: %+v", got)
 	}
 }
+
+func TestHangIsNotObserved(t *testing.T) {
+	for silence, unobserved := range map[time.Duration]time.Duration{15 * time.Second: 0, 45 * time.Second: 45 * time.Second} {
+		for what, firstCall := range map[string]func(*testStore){
+			"a touch":  func(s *testStore) { s.Touch() },
+			"a change": func(s *testStore) { s.answer(Up, 0) },
+			"a reader": func(s *testStore) { s.Days(name) },
+		} {
+			s := newTestStore()
+			s.answer(Up, 1)
+			run := func() {
+				for range 20 {
+					s.wait(TouchEvery)
+					s.Touch()
+				}
+			}
+			run()
+			s.wait(silence)
+			firstCall(s)
+			run()
+			want := s.at.Sub(start) - unobserved
+			ofName, _ := s.uptimes(day)
+			for _, got := range []time.Duration{ofName.Observed, s.Days(name)[KeptDays-1].Known} {
+				if (got - want).Abs() > 2*time.Second {
+					t.Errorf("%s after %v: %v are observed, want %v", what, silence, got, want)
+				}
+			}
+		}
+	}
+}

@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// KeptDays is for how many days the availability of services is kept, today included.
+// KeptDays is for how many days it is kept whether a service had an endpoint that was up, today included.
 const KeptDays = 90
 
 const secondsPerDay = 24 * 60 * 60

@@ -11,7 +11,8 @@
 //     the oldest are forgotten first.
 //   - Probe times are kept by the minute for an hour, and by the hour for 7 days, for up to 100,000 pairs of vantage and endpoint. Of further
 //     ones only the present time is known.
-//   - The days of a service are kept for 90 days (KeptDays). So is availability, in 12 to 256 pieces for each name and endpoint.
+//   - The days of a service are kept for 90 days (KeptDays).
+//   - Availability is kept for 400 days (AvailabilityDays), in 30 to 256 pieces for each name and endpoint.
 //   - Of services and endpoints that no longer exist, at most the last 5,000 are kept.
 //   - Together there may be 500,000 services, endpoints and votes. If there are more, those that no longer exist are forgotten first; if this is
 //     not enough, new ones are not recorded.

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -103,6 +104,7 @@ func (s *Store) encode(to *bytes.Buffer) error {
 	}
 	err = e.Encode(&head)
 	s.mu.Unlock()
+	slices.Sort(names) // similar names tend to have similar pasts, which gzip finds only if they are close together
 	for _, name := range names {
 		if err != nil {
 			return err
@@ -116,22 +118,23 @@ func (s *Store) encode(to *bytes.Buffer) error {
 
 // stored returns a service as it is written. The caller holds mu.
 func (s *Store) stored(name rota.Name, position map[*vantage]int) *storedService {
+	at := s.clock()
 	x := s.service(name)
 	if x == nil { // it was removed meanwhile
 		return &storedService{Name: name}
 	}
 	if s.running.last() == Up {
-		x.count(s.clock())
+		x.count(at)
 	}
 	out := &storedService{Name: name, States: x.states, Days: x.days, Counted: x.counted, Up: x.up, Account: x.account}
 	for _, e := range x.endpoints {
 		y := storedEndpoint{Address: e.address, States: e.states, Answered: e.answered, Account: e.account}
 		for _, v := range e.votes {
-			at, known := position[v.vantage]
+			vantage, known := position[v.vantage]
 			if !known { // a new vantage
 				continue
 			}
-			z := storedVote{Vantage: at, States: v.states, Since: v.took.since, Now: v.took.now}
+			z := storedVote{Vantage: vantage, States: v.states, Since: v.took.since, Now: v.took.now}
 			if v.took.past != "" {
 				past := v.took.past.decode()
 				z.Minutes, z.Hours = past.minutes[:], past.hours[:]

@@ -19,13 +19,14 @@ type limits struct {
 
 var defaultLimits = limits{changes: 1_500_000, pasts: 100_000, members: 500_000, gone: 5000, vantages: 1024}
 
-// maxObservedChanges limits Store.observed. It is enough for 20 interruptions on each of the KeptDays.
-const maxObservedChanges = 4096
+// maxObservedChanges limits Store.observed. It is enough for 20 interruptions on each of the AvailabilityDays.
+const maxObservedChanges = 2 * 20 * AvailabilityDays
 
 // mostPieces returns the limit for the pieces of each meter, which is lower in a large store. A failover takes two
-// pieces. The caller holds mu.
+// pieces. The lowest limit has room for the losses of each month and the clean time around its end, so that meter.limit
+// never has to mix two months. The caller holds mu.
 func (s *Store) mostPieces() int {
-	const fewest, most, together = 12, 256, 2_000_000
+	const fewest, most, together = 30, 256, 900_000
 	return min(max(together/max(s.counts.members, 1), fewest), most)
 }
 

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// AvailabilityDays is for how many days the availability is kept, so that last year can still be reported in January.
+const AvailabilityDays = 400
+
 // meter adds up for how long a name or an endpoint was unavailable. It has the time up to the last change, so a meter
 // of something that never changes needs no memory and no work.
 type meter struct {
@@ -14,7 +17,8 @@ type meter struct {
 }
 
 // piece is the time from the end of the piece before it. Its sums include only time that the store has observed. A
-// piece without a length has a loss that rota learned of afterwards.
+// piece without a length has a loss that rota learned of afterwards. Only a clean piece reaches across the end of a month
+// (UTC), so the sums of each month are exact.
 type piece struct {
 	End     uint32 // seconds since 1970
 	Unknown uint32 // seconds without a verdict
@@ -47,9 +51,38 @@ func (m *meter) add(p piece) {
 	}
 	bothClean := p.isClean() && m.Pieces[before].isClean()
 	sameOutage := p.Lost > 0 && m.Pieces[before].Lost > 0 && p.End-m.begin(before) <= shortOutage
-	if bothClean || sameOutage {
+	if bothClean || sameOutage && m.inOneMonth(before) {
 		m.join(before)
 	}
+}
+
+// extend adds the time until a second, with a piece for each month. sums returns the piece for a part of that time.
+func (m *meter) extend(until uint32, sums func(from, to uint32) piece) {
+	if until <= m.end() {
+		return
+	}
+	if whole := sums(m.end(), until); whole.isClean() {
+		m.add(whole)
+		return
+	}
+	for from := m.end(); from < until; from = m.end() {
+		_, next := monthOf(from)
+		m.add(sums(from, min(next, until)))
+	}
+}
+
+// monthOf returns the first second of the month (UTC) that has a second, and that of the next month.
+func monthOf(at uint32) (first, next uint32) {
+	year, month, _ := time.Unix(int64(at), 0).UTC().Date()
+	firstOf := func(m time.Month) uint32 { return uint32(time.Date(year, m, 1, 0, 0, 0, 0, time.UTC).Unix()) }
+	return firstOf(month), firstOf(month + 1)
+}
+
+// inOneMonth reports whether a piece and its successor belong to the same month. A piece without a length at the end of
+// a month belongs to that month.
+func (m *meter) inOneMonth(i int) bool {
+	first, _ := monthOf(m.Pieces[i+1].End - 1)
+	return m.begin(i) >= first && m.Pieces[i].End > first || m.begin(i) == m.Pieces[i+1].End
 }
 
 // join makes one piece of a piece and its successor.
@@ -60,20 +93,23 @@ func (m *meter) join(i int) {
 }
 
 // limit forgets the pieces that are too old. Of too many pieces, it joins those that are shortest for their age. That
-// keeps the sums, and makes only the time of an old loss less exact.
+// keeps the sums of each month, and makes only the time of an old loss less exact.
 func (m *meter) limit(most int, now uint32) {
-	for len(m.Pieces) > 0 && m.Pieces[0].End+KeptDays*secondsPerDay < now {
+	for len(m.Pieces) > 0 && m.Pieces[0].End+AvailabilityDays*secondsPerDay < now {
 		m.Start = m.Pieces[0].End
 		m.Pieces = m.Pieces[1:]
 	}
 	for len(m.Pieces) > most {
-		best, least := 0, math.Inf(1)
+		best, least := -1, math.Inf(1)
 		for i := range len(m.Pieces) - 1 {
 			end := m.Pieces[i+1].End
 			blur := float64(end-m.begin(i)) / (float64(now-end) + 1)
-			if blur < least {
+			if blur < least && m.inOneMonth(i) {
 				best, least = i, blur
 			}
+		}
+		if best < 0 {
+			return
 		}
 		m.join(best)
 	}
@@ -82,6 +118,7 @@ func (m *meter) limit(most int, now uint32) {
 // between returns the sums of a period. A piece that is only partly inside counts in proportion.
 func (m *meter) between(from, to uint32, observed series) Uptime {
 	var known, lost float64 // seconds
+	inexact := false
 	for i, p := range m.Pieces {
 		begin := m.begin(i)
 		if p.End <= from || begin > to {
@@ -90,7 +127,10 @@ func (m *meter) between(from, to uint32, observed series) Uptime {
 		inside := float64(observed.secondsUp(max(from, begin), min(to, p.End)))
 		part := 1.0
 		if begin < from || p.End > to {
-			part = inside / float64(max(observed.secondsUp(begin, p.End), 1))
+			whole := observed.secondsUp(begin, p.End)
+			part = inside / float64(max(whole, 1))
+			isPartlyLost := p.Lost > 0 && p.Lost < 1000*uint64(whole)
+			inexact = inexact || isPartlyLost && part > 0 && part < 1
 		}
 		known += max(inside-part*float64(p.Unknown), 0)
 		lost += part * float64(p.Lost) / 1000
@@ -98,6 +138,7 @@ func (m *meter) between(from, to uint32, observed series) Uptime {
 	return Uptime{
 		Observed:    time.Duration(milliseconds(known)) * time.Millisecond,
 		Unavailable: time.Duration(milliseconds(min(lost, known))) * time.Millisecond,
+		Inexact:     inexact,
 	}
 }
 

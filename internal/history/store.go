@@ -24,6 +24,7 @@ type Store struct {
 	running  series     // Up while the states are known
 	observed series     // Up while they are known and a vantage votes; it reaches back further than running
 	blind    bool       // no vantage votes
+	touched  bool       // Touch has been called, so a long time without any call is a hang
 	vantages map[string]*vantage
 	services services
 	counts   counts
@@ -71,8 +72,28 @@ func New(now func() time.Time) *Store {
 
 // clock returns the present second since 1970. It does not go back, even if the file is from a clock that was ahead. The caller holds mu.
 func (s *Store) clock() uint32 {
+	before := s.until
 	s.until = max(s.until, uint32(max(s.now().Unix(), 0)))
+	if s.touched && s.until-before > seconds(longestSilence) && s.running.last() == Up {
+		s.pause(before)
+		s.resume(s.until)
+	}
 	return s.until
+}
+
+// TouchEvery is how often Touch must be called.
+const TouchEvery = 5 * time.Second
+
+// longestSilence is how long the store may get no call before that time counts as a hang.
+const longestSilence = 3 * TouchEvery
+
+// Touch says that the program is running. A process that hangs, for example in a stalled virtual machine, cannot call
+// Pause. So after the first Touch, the store treats a long time without any call as not observed.
+func (s *Store) Touch() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clock()
+	s.touched = true
 }
 
 // set records a state and counts the changes. The caller holds mu.
@@ -102,26 +123,30 @@ func (s *Store) begin(at uint32, to State) series {
 func (s *Store) Pause() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running.last() == None {
-		return
+	if s.running.last() != None {
+		s.pause(s.clock())
 	}
-	at := s.clock()
+}
+
+func (s *Store) pause(at uint32) {
 	s.eachDays(func(x *service) { x.count(at) })
 	s.set(&s.running, at, None)
-	s.updateObserved()
+	s.updateObserved(at)
 }
 
 // Resume says that the states are known from now on.
 func (s *Store) Resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running.last() == Up {
-		return
+	if s.running.last() != Up {
+		s.resume(s.clock())
 	}
-	at := s.clock()
+}
+
+func (s *Store) resume(at uint32) {
 	s.eachDays(func(x *service) { x.counted = at })
 	s.set(&s.running, at+1, Up) // until then the states are those of before
-	s.updateObserved()
+	s.updateObserved(at)
 }
 
 // count adds the time until now to the days.
@@ -301,11 +326,11 @@ func (s *Store) Vantages() []string {
 func (s *Store) Days(name rota.Name) []Day {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	at := s.clock()
 	x := s.service(name)
 	if x == nil {
 		return nil
 	}
-	at := s.clock()
 	if s.running.last() == Up {
 		x.count(at)
 	}

@@ -121,12 +121,12 @@ func TestFailedCanaryHasAffectedClients(t *testing.T) {
 			n := newNight(t)
 			observed := rota.Verdict{Target: n.addObservingCheck(), Status: rota.Down}
 			n.shiftToStandby()
-			probes := status.TargetProbes{FirstFailure: n.now().Add(-4 * time.Second)}
-			n.Sources.Probes = func(rota.TargetID) (status.TargetProbes, bool) { return probes, true }
+			began := n.now().Add(-4 * time.Second)
+			n.Sources.FirstFailure = func(rota.TargetID) time.Time { return began }
 			test(n, observed)
 			n.wait(time.Minute)
 			n.want(1, "!No effect", "!not affected", "!"+backText)
-			if x := n.journal.List(n.State().Service(statustest.API+"."), n.now())[0]; x.Shown().Impact != ImpactFailover {
+			if x := n.journal.List(Query{Service: statustest.API + "."}, n.now())[0]; x.Shown().Impact != ImpactFailover {
 				t.Errorf("the impact on the service is %s", x.Shown().Impact)
 			}
 		})
@@ -271,7 +271,7 @@ func TestTimeBetweenCrashesIsNoOutage(t *testing.T) {
 	})
 	n.fail(time.Minute, standby)
 	n.wait(2 * time.Minute)
-	affected := func() time.Duration { return n.journal.List(nil, n.now())[0].Affected }
+	affected := func() time.Duration { return n.journal.List(Query{}, n.now())[0].Affected }
 	before := affected()
 	for range 10 {
 		n.fail(20*time.Second, first)
@@ -293,10 +293,10 @@ func TestDeadNameServersAreOneOutageOfTheirNames(t *testing.T) {
 		n.wait(10 * time.Second)
 	}
 	n.want(1)
-	if got := n.journal.List(n.State().Service(statustest.API+"."), n.now()); len(got) != 1 || got[0].ServiceImpact.Affected != 10*time.Minute {
+	if got := n.journal.List(Query{Service: statustest.API + "."}, n.now()); len(got) != 1 || got[0].ServiceImpact.Affected != 10*time.Minute {
 		t.Errorf("a name in the zone has the incidents %+v", got)
 	}
-	if got := n.journal.List(n.State().Service("cdn.example.net."), n.now()); len(got) > 0 {
+	if got := n.journal.List(Query{Service: "cdn.example.net."}, n.now()); len(got) > 0 {
 		t.Errorf("a name in another zone has the incidents %+v", got)
 	}
 }

@@ -3,8 +3,8 @@
 //
 // # Files
 //
-//   - What is remembered: journal.go, entry.go
-//   - From moments to entries: observe.go, durations.go, episode.go, events.go, parts.go
+//   - What is remembered: journal.go, entry.go, rows.go
+//   - From moments to entries: observe.go, durations.go, episode.go, events.go, observerows.go
 //   - Between nodes, and over a restart: exchange.go
 //   - What people read: report.go, find.go, impacts.go, limited.go, tally.go
 package incident

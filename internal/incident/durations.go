@@ -24,6 +24,6 @@ const (
 	// returnsWithin is how soon a fault must return to continue its incident, so that a crash loop is one incident.
 	returnsWithin = 15 * time.Minute
 
-	// keptFor is long enough for a quarterly report.
-	keptFor = 90 * 24 * time.Hour
+	// keptFor is long enough to report last year in January.
+	keptFor = 400 * 24 * time.Hour
 )

@@ -25,14 +25,14 @@ type entry struct {
 	Size     int          `json:"size"` // the most faults at one time; Title and Cause are from that time
 	Level    status.Level `json:"level"`
 	Sites    []string     `json:"sites,omitempty"`
-	Services []string     `json:"services,omitempty"`
-	Count    int          `json:"count,omitempty"` // of all services
+	Services []string     `json:"services,omitempty"` // the first ones
+	Count    int          `json:"count,omitempty"`    // of all services
 	AtLeast  bool         `json:"at_least,omitempty"`
 	Members  []member     `json:"members"`
 	Episodes []episode    `json:"episodes"` // at least one, oldest first
 	Notes    []Step       `json:"notes,omitempty"`
 	NotesCut bool         `json:"notes_cut,omitempty"`
-	Parts    *parts       `json:"parts,omitempty"` // nil: an older release recorded it, or there was no room
+	Rows     rows         `json:"rows,omitempty"` // fewer than Count: an older release recorded it, or there was no room
 
 	// Dropped says that the journal may lack other incidents that ended up to this time. It is a part of an entry, so
 	// that it reaches the file and the other nodes.
@@ -41,6 +41,9 @@ type entry struct {
 	seen    time.Time // when this process last saw it last
 	read    uint64    // index of the last event that was read for it
 	encoded []byte    // nil: it may have changed
+	digest  string    // of encoded
+
+	isTooLarge bool // encoded lacks the rows
 }
 
 // member is a fault by which an entry is recognized.
@@ -90,12 +93,22 @@ func (e *entry) addMember(m member) {
 	}
 }
 
-func (e *entry) addServices(names []string, count int, atLeast bool) {
-	e.Services = firstNames(e.Services, names)
-	if count > e.Count || count == e.Count && !atLeast {
-		e.Count, e.AtLeast = count, atLeast
+// countRows brings the number of services up to date. mayHitMore says that services of this moment may lack a row.
+func (e *entry) countRows(mayHitMore bool) {
+	if len(e.Rows) > e.Count { // the services that were missing may have got their rows
+		e.Count, e.AtLeast = len(e.Rows), false
 	}
-	e.Count = max(e.Count, len(e.Services))
+	e.AtLeast = e.AtLeast || mayHitMore
+}
+
+// names returns the services that the incident lists, sorted. It concerns no other service.
+func (e *entry) names() []string {
+	names := slices.Clone(e.Services)
+	for i := range e.Rows {
+		names = append(names, e.Rows[i].name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func firstNames(a, b []string) []string {
@@ -119,35 +132,29 @@ func withoutMiddle[T any](all []T, most int) []T {
 	return slices.Delete(all, most/2, len(all)-most/2)
 }
 
-// concerns reports whether the incident is about a service. One that is not listed is known by its addresses and sites.
-func (e *entry) concerns(svc *rota.Service) bool {
-	if svc == nil {
-		return false
-	}
-	if e.Parts.of(svc.Name.Short()) != nil {
-		return true
-	}
-	return slices.Contains(e.Services, svc.Name.Short()) || e.Count > len(e.Services) && slices.ContainsFunc(svc.Endpoints, func(x rota.Endpoint) bool {
-		return slices.Contains(e.Sites, x.Site) || slices.ContainsFunc(e.Members, func(m member) bool { return m.Endpoint.Address == x.Address })
-	})
+func (e *entry) concerns(n rota.Name) bool {
+	return e.Rows.of(n.Short()) != nil || slices.Contains(e.Services, n.Short())
 }
 
 // isSame reports whether two nodes have recorded the same incident.
 func (e *entry) isSame(o *entry) bool {
-	shared := slices.ContainsFunc(o.Members, func(m member) bool { return e.has(m.Key) }) ||
-		slices.ContainsFunc(o.Sites, func(s string) bool { return slices.Contains(e.Sites, s) })
-	return shared && e.takesFaultsAt(o.began()) && o.takesFaultsAt(e.began())
+	shared := slices.ContainsFunc(o.Members, func(m member) bool { return e.has(m.Key) })
+	return e.takesFaultsAt(o.began()) && o.takesFaultsAt(e.began()) && (shared || e.Rows.overlap(o.Rows))
 }
 
 // merge adds what another entry knows of the same incident. An older copy of e changes nothing.
 func (e *entry) merge(o *entry) {
-	before := e.extent()
+	e.changed()
 	if o.Size > e.Size {
 		e.Title, e.Cause, e.Size = o.Title, o.Cause, o.Size
 	}
-	e.Level, e.Sites, e.NotesCut, e.encoded = e.Level.Worse(o.Level), firstNames(e.Sites, o.Sites), e.NotesCut || o.NotesCut, nil
+	e.Level, e.Sites, e.NotesCut = e.Level.Worse(o.Level), firstNames(e.Sites, o.Sites), e.NotesCut || o.NotesCut
 	e.Dropped = later(e.Dropped, o.Dropped)
-	e.addServices(o.Services, o.Count, o.AtLeast)
+	e.Services, e.Rows = firstNames(e.Services, o.Services), e.Rows.merged(o.Rows)
+	if o.Count > e.Count {
+		e.Count, e.AtLeast = o.Count, o.AtLeast
+	}
+	e.Count = max(e.Count, len(e.Rows), len(e.Services))
 	for _, m := range o.Members {
 		if len(e.Members) < maxMembers {
 			e.addMember(m)
@@ -163,7 +170,6 @@ func (e *entry) merge(o *entry) {
 		e.Episodes[i].follow(&e.Episodes[i-1])
 	}
 	e.Episodes = withoutMiddle(e.Episodes, maxEpisodes)
-	e.mergeParts(o, before)
 }
 
 func (e *entry) mergeEpisode(p episode) {

@@ -29,6 +29,8 @@ type episode struct {
 	AtMost  bool          `json:"at_most,omitempty"`    // its harm may have begun later than the times say
 	CutOff  time.Duration `json:"cut_off_ns,omitempty"` // the part of its harm in which the node reached nobody, and so could not see clients fail
 
+	Unexamined bool `json:"unexamined,omitempty"` // of a row: it is only known that the service had a failed endpoint
+
 	Ended     time.Time `json:"ended,omitzero"`
 	EndText   string    `json:"end_text,omitempty"`
 	EndUnseen bool      `json:"end_unseen,omitempty"` // it may have ended earlier
@@ -44,6 +46,7 @@ type failover struct {
 	Answer  string        `json:"answer,omitempty"`
 	Alone   string        `json:"alone,omitempty"` // the node that decided it without a leader
 	TTL     time.Duration `json:"ttl_ns,omitempty"`
+	OldTTL  bool          `json:"old_ttl,omitempty"` // TTL is what was left of a longer TTL that the name had before
 	Visible time.Time     `json:"visible,omitzero"`
 	Unseen  string        `json:"unseen,omitempty"` // name servers
 	Share   int           `json:"share,omitempty"`  // percent of the answers that the target of a shift had when it failed
@@ -84,6 +87,23 @@ func (p *episode) follow(before *episode) {
 	}
 }
 
+// resume takes back the end of an episode if one of the faults began before it, and reports whether that is so.
+func (p *episode) resume(faults status.Faults) bool {
+	if !slices.ContainsFunc(faults, func(f *status.Fault) bool { return f.Since.Before(p.Ended) }) {
+		return false
+	}
+	p.Ended, p.EndText, p.EndUnseen, p.Back = time.Time{}, "", false, time.Time{}
+	return true
+}
+
+// withoutTexts returns the episode without the texts that may name a service.
+func (p episode) withoutTexts() episode {
+	p.Cause, p.Size, p.EndText, p.Back = "", 0, "", time.Time{}
+	p.Failover.Answer, p.Failover.Answers = "", nil
+	p.Harm.Text, p.Harm.Last = "", ""
+	return p
+}
+
 // newEpisode begins with some faults, but not before the end of the last episode.
 func newEpisode(v *status.View, faults status.Faults, notBefore time.Time) episode {
 	faults = slices.SortedStableFunc(slices.Values(faults), func(a, b *status.Fault) int { return a.Since.Compare(b.Since) })
@@ -110,14 +130,13 @@ func failedFrom(faults status.Faults, leftAfter time.Time) (from time.Time) {
 // alone moves no time.
 func (p *episode) observeFailover(v *status.View, faults status.Faults, services []string) {
 	x, out := &p.Failover, 0
-	var ttl time.Duration
 	for _, f := range faults {
-		if ttl = max(ttl, f.TTL()); f.Out {
+		if f.Out {
 			out += f.Services
 		}
 	}
 	if isComplete := !x.Visible.IsZero() && out <= x.Out && !p.Harm.lasts(); !isComplete { // later answers have no failed address
-		x.TTL = max(x.TTL, ttl)
+		x.noteCaching(faults)
 	}
 	if out > x.Out || x.Unused && !failedFrom(faults, x.Last).IsZero() {
 		p.affectAgain(failedFrom(faults, x.Last))
@@ -139,6 +158,14 @@ func (p *episode) observeFailover(v *status.View, faults status.Faults, services
 	if !x.Last.IsZero() && x.Visible.IsZero() {
 		r := faults.Visible()
 		x.Visible, x.Unseen = stamp(r.Visible), humanize.Names(r.Unseen, 3)
+	}
+}
+
+func (x *failover) noteCaching(faults status.Faults) {
+	for _, f := range faults {
+		if c := f.Caching(); c.Total() > x.TTL {
+			x.TTL, x.OldTTL = c.Total(), c.OldTTLLeft > time.Duration(c.TTL)*time.Second
+		}
 	}
 }
 
@@ -238,6 +265,7 @@ func (p *episode) merge(o *episode) {
 // merge prefers the more complete failover, and then the one that was first.
 func (x *failover) merge(o failover) {
 	first, ttl, share := earlier(x.First, o.First), max(x.TTL, o.TTL), max(x.Share, o.Share)
+	oldTTL := x.OldTTL || o.OldTTL
 	sooner := !o.Last.IsZero() && (x.Last.IsZero() || o.Last.Before(x.Last))
 	if o.Out > x.Out || o.Out == x.Out && sooner {
 		*x, o = o, *x
@@ -246,7 +274,7 @@ func (x *failover) merge(o failover) {
 		x.Visible, x.Unseen = o.Visible, o.Unseen
 	}
 	x.First, x.Last, x.TTL, x.Unused = first, later(x.Last, first), ttl, x.Unused && first.IsZero()
-	x.Share = share
+	x.Share, x.OldTTL = share, oldTTL
 }
 
 // totals sums up episodes.
@@ -275,6 +303,7 @@ func (p *episode) totals(now time.Time) totals {
 		impact, until = ImpactUnknown, time.Time{}
 	}
 	t.Failed, t.Impact = t.Failed+shownLength(p.began(), end), t.Impact.worse(impact)
+	t.AtLeast = t.AtLeast || p.Unexamined
 	if !until.IsZero() {
 		t.Affected += affected
 		t.AtLeast = t.AtLeast || p.AtLeast || !known || p.FirstProbe.IsZero() && !p.AtMost || p.CutOff > 0

@@ -13,7 +13,7 @@ import (
 )
 
 // readEvents notes what people did, and changes of the leader.
-func (e *entry) readEvents(st *state.State, records []explain.Record) {
+func (e *entry) readEvents(records []explain.Record) {
 	p := e.last()
 	until := cmp.Or(p.Back, p.Ended)
 	if p.Back.IsZero() && !p.Failover.Last.IsZero() { // an order may bring the endpoints back
@@ -25,7 +25,7 @@ func (e *entry) readEvents(st *state.State, records []explain.Record) {
 		case records[i].Refused != "", at.Before(e.began().Add(-ordersBefore)), !until.IsZero() && at.After(until):
 		case x.Lead != nil && at.After(e.began().Add(-settling)) && x.Lead.Term > firstTerm:
 			e.note(at, stepLeader, "Node "+x.Lead.Node+" becomes the leader, after an election or a restart.")
-		case e.isOrderFor(st, x) && !beginsTerm(x, records[:i]):
+		case e.isOrderFor(x) && !beginsTerm(x, records[:i]):
 			what := status.EventSentence(explain.Record{Event: *x, Omitted: explain.Omitted{Services: records[i].Omitted.Services}})
 			e.note(at, stepOrder, humanize.Shorten(what, maxOrderText))
 		}
@@ -49,24 +49,23 @@ func beginsTerm(x *state.Event, before []explain.Record) bool {
 const firstTerm = 2
 
 // isOrderFor reports whether a person has changed one of the services, or something for all.
-func (e *entry) isOrderFor(st *state.State, x *state.Event) bool {
-	concerns := func(n rota.Name) bool { return slices.Contains(e.Services, n.Short()) || e.concerns(st.Service(n)) }
+func (e *entry) isOrderFor(x *state.Event) bool {
 	switch x.Kind {
 	case state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventRestore:
 		return true
 	case state.EventOverride:
-		return slices.ContainsFunc(x.Overrides, func(o rota.Override) bool { return concerns(o.Endpoint.Service) })
+		return slices.ContainsFunc(x.Overrides, func(o rota.Override) bool { return e.concerns(o.Endpoint.Service) })
 	case state.EventLift:
-		return slices.ContainsFunc(x.Lift, func(id rota.EndpointID) bool { return concerns(id.Service) })
+		return slices.ContainsFunc(x.Lift, func(id rota.EndpointID) bool { return e.concerns(id.Service) })
 	case state.EventFailback:
-		return slices.ContainsFunc(x.Failback, concerns)
+		return slices.ContainsFunc(x.Failback, e.concerns)
 	case state.EventShift:
-		return x.Shift != nil && concerns(x.Shift.Service)
+		return x.Shift != nil && e.concerns(x.Shift.Service)
 	case state.EventService:
-		return slices.ContainsFunc(x.Added, func(a state.AddedChange) bool { return concerns(a.Service.Name) })
+		return slices.ContainsFunc(x.Added, func(a state.AddedChange) bool { return e.concerns(a.Service.Name) })
 	case state.EventSpec:
 		if d := x.Edit; d != nil {
-			return d.Rest != nil || slices.ContainsFunc(d.Gone, concerns) || slices.ContainsFunc(d.Services, func(s rota.Service) bool { return concerns(s.Name) })
+			return d.Rest != nil || slices.ContainsFunc(d.Gone, e.concerns) || slices.ContainsFunc(d.Services, func(s rota.Service) bool { return e.concerns(s.Name) })
 		}
 		return x.Spec != nil && x.At.After(e.began()) // each first start has such an event
 	}

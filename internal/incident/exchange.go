@@ -1,9 +1,11 @@
 package incident
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
@@ -18,7 +20,8 @@ type Request struct {
 	Offer Entries           `json:"offer,omitempty"` // for the leader to add
 }
 
-// Reply says how the leader's incidents differ from Request.Have.
+// Reply says how the leader's incidents differ from Request.Have. If many differ, it has the newest, and the next
+// replies have the others.
 type Reply struct {
 	Entries Entries  `json:"entries,omitempty"` // new or different
 	Differ  []string `json:"differ,omitempty"`  // ids in Have of which the leader has another version, or none
@@ -26,21 +29,43 @@ type Reply struct {
 
 func (all Entries) decode() (out []*entry, _ error) {
 	for _, b := range all {
-		e := new(entry)
-		if err := json.Unmarshal(b, e); err != nil {
+		var stored struct {
+			entry
+			Parts struct { // the releases up to a33e1a64 have stored an entry for each of up to 40 services
+				ByName map[string]*entry `json:"by_name"`
+			} `json:"parts"`
+		}
+		if err := json.Unmarshal(b, &stored); err != nil {
 			return nil, err
 		}
+		e := &stored.entry
 		if e.ID == "" || len(e.Episodes) == 0 {
 			return nil, errors.New("an incident has no id or no time")
 		}
-		for _, part := range e.Parts.all() {
-			if part == nil || len(part.Episodes) == 0 || part.Parts != nil {
+		for name, part := range stored.Parts.ByName {
+			if part == nil || len(part.Episodes) == 0 {
 				return nil, errors.New("incident " + e.ID + " has a damaged record of a service")
 			}
+			e.Rows = append(e.Rows, part.asRow(name))
 		}
+		e.Rows.sort()
+		e.encoded = b // a copy must have the digest of its original, whichever release has written that
 		out = append(out, e)
 	}
 	return out, nil
+}
+
+// maxBatch is how many bytes of entries a request or a reply has, unless it has only one. With the digests, that is less
+// than the 1 MiB that every release accepts, and a slow line can carry it in time.
+const maxBatch = 512 << 10
+
+// fits reports whether there is room for a further entry in a request or a reply.
+func (all Entries) fits(e *entry) bool {
+	size := len(e.json())
+	for _, b := range all {
+		size += len(b)
+	}
+	return len(all) == 0 || size <= maxBatch
 }
 
 // Entries returns all incidents, for Add.
@@ -84,14 +109,15 @@ func (j *Journal) Serve(q Request, now time.Time) (out Reply, _ error) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	same := map[string]bool{}
-	for _, e := range j.entries {
-		if same[e.ID] = q.Have[e.ID] == digest(e.json()); !same[e.ID] {
+	settled := map[string]bool{} // the follower keeps its version for now
+	for _, e := range slices.Backward(j.entries) {
+		settled[e.ID] = q.Have[e.ID] == e.edition() || !out.Entries.fits(e)
+		if !settled[e.ID] {
 			out.Entries = append(out.Entries, e.json())
 		}
 	}
 	for id := range q.Have {
-		if !same[id] {
+		if !settled[id] {
 			out.Differ = append(out.Differ, id)
 		}
 	}
@@ -100,10 +126,11 @@ func (j *Journal) Serve(q Request, now time.Time) (out Reply, _ error) {
 
 // Follow makes the journal a copy of the leader's. Before it drops or replaces an entry, it gives that to the leader. Call it in place of Observe.
 func (j *Journal) Follow(ask func(Request) (Reply, error), now time.Time) error {
-	r, err := ask(j.request(nil))
-	offered := r.Differ
-	if err == nil && offered != nil {
-		r, err = ask(j.request(offered))
+	q, offered := j.request(nil)
+	r, err := ask(q)
+	if err == nil && r.Differ != nil {
+		q, offered = j.request(r.Differ)
+		r, err = ask(q)
 	}
 	if err != nil {
 		return err
@@ -114,9 +141,12 @@ func (j *Journal) Follow(ask func(Request) (Reply, error), now time.Time) error 
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.entries = append(slices.DeleteFunc(j.entries, func(e *entry) bool {
-		return slices.Contains(r.Differ, e.ID) && slices.Contains(offered, e.ID) || slices.ContainsFunc(news, func(o *entry) bool { return o.ID == e.ID })
-	}), news...)
+	j.entries = slices.DeleteFunc(j.entries, func(e *entry) bool { return offered[e.ID] && slices.Contains(r.Differ, e.ID) })
+	kept := map[string]bool{}
+	for _, e := range j.entries {
+		kept[e.ID] = true
+	}
+	j.entries = append(j.entries, slices.DeleteFunc(news, func(e *entry) bool { return kept[e.ID] })...)
 	j.started, j.since, j.waiting = earlier(j.started, now), time.Time{}, nil
 	j.trim(now)
 	return nil
@@ -125,47 +155,43 @@ func (j *Journal) Follow(ask func(Request) (Reply, error), now time.Time) error 
 // AddFirstProbes adds a follower's first failed probe to new incidents that have none: the leader's own probes may pass, as in a site without its uplink.
 // The next Follow tells the leader.
 func (j *Journal) AddFirstProbes(view func() *status.View, now time.Time) {
-	lacksProbe := func(e *entry) bool {
-		return e.isOpen() && e.ofEndpoints() && e.last().FirstProbe.IsZero() && now.Sub(e.last().Down) < settling
-	}
-	j.mu.Lock()
-	needed := slices.ContainsFunc(j.entries, func(e *entry) bool {
-		return lacksProbe(e) || slices.ContainsFunc(e.Parts.all(), lacksProbe)
-	})
-	j.mu.Unlock()
-	if !needed {
-		return
-	}
-	v := view()
+	view = sync.OnceValue(view)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range j.entries {
-		for _, record := range append(e.Parts.all(), e) {
-			if lacksProbe(record) {
-				record.addFirstProbe(v)
-				e.encoded = nil
-			}
+		if p := e.last(); e.isOpen() && e.ofEndpoints() && p.FirstProbe.IsZero() && now.Sub(p.Down) < settling {
+			e.addFirstProbe(view())
 		}
 	}
 }
 
 func (e *entry) addFirstProbe(v *status.View) {
-	p, lastEnd := e.last(), e.Episodes[max(0, len(e.Episodes)-2)].Ended
-	for _, m := range e.Members {
-		if at := v.FirstFailedProbe(m.Endpoint, p.Down); at.After(lastEnd) {
-			p.FirstProbe, p.ProbedBy = earlier(p.FirstProbe, at), v.Node()
+	probed := map[*result]*result{}
+	for i := range e.Rows {
+		r := &e.Rows[i]
+		if probed[r.result] == nil && r.Episode.FirstProbe.IsZero() && len(r.failed) > 0 {
+			x := *r.result
+			if at := v.FirstFailedProbe(r.endpoint(r.failed[0]), x.Episode.Down); at.After(e.previousEnd()) {
+				x.Began, x.Episode.FirstProbe, x.Episode.ProbedBy = earlier(x.Began, at), stamp(at), v.Node()
+				e.last().FirstProbe, e.last().ProbedBy = earlier(e.last().FirstProbe, at), v.Node()
+				e.changed()
+			}
+			probed[r.result] = &x
 		}
+		r.result = cmp.Or(probed[r.result], r.result)
 	}
 }
 
-func (j *Journal) request(offer []string) Request {
+// request returns a request with as many of the entries with these ids as fit, the newest first.
+func (j *Journal) request(offer []string) (q Request, offered map[string]bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	q := Request{Have: map[string]string{}}
-	for _, e := range j.entries {
-		if q.Have[e.ID] = digest(e.json()); slices.Contains(offer, e.ID) {
-			q.Offer = append(q.Offer, e.json())
+	q.Have, offered = map[string]string{}, map[string]bool{}
+	for _, e := range slices.Backward(j.entries) {
+		q.Have[e.ID] = e.edition()
+		if slices.Contains(offer, e.ID) && q.Offer.fits(e) {
+			q.Offer, offered[e.ID] = append(q.Offer, e.json()), true
 		}
 	}
-	return q
+	return q, offered
 }

@@ -8,12 +8,12 @@ import (
 
 // IDOf returns the id of the incident in which endpoints of a service were down during a period, or "". If there are
 // several, the last failure wins, because a host that has been dead for a week does not explain last night's outage.
-func (j *Journal) IDOf(svc *rota.Service, from, until time.Time) (id string) {
+func (j *Journal) IDOf(name rota.Name, from, until time.Time) (id string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var latest time.Time
 	for _, e := range j.entries {
-		if !e.ofEndpoints() || !e.concerns(svc) {
+		if !e.ofEndpoints() || !e.concerns(name) {
 			continue
 		}
 		for i := range e.Episodes {

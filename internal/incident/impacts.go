@@ -3,9 +3,12 @@ package incident
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // ServiceImpact says what an incident meant for the clients of one service.
@@ -16,58 +19,44 @@ type ServiceImpact struct {
 	Affected time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers gave a failing address, or none."`
 	AtLeast  bool          `json:"at_least,omitempty" doc:"It may have been longer than affected_ns."`
 	Failures int           `json:"failures,omitempty" doc:"The number of failures that affected_ns adds up."`
-	Shared   bool          `json:"shared,omitempty" doc:"The service has no record of its own. This is the worst case among such services."`
+
+	Failed []netip.Addr `json:"failed,omitempty" doc:"The endpoints of the service that have failed."`
 }
 
-const notRecorded = "rota has no separate record of this service in this incident"
+// Limits of what a report names.
+const (
+	maxImpacts   = 40 // in a list of incidents, and in each group of a text
+	maxAddresses = 3
+)
 
-// recordOf returns the entry that is about one service alone, or nil.
-func (e *entry) recordOf(name string) *entry {
-	if part := e.Parts.of(name); part != nil {
-		return part
+// rowOf returns the row of a service that the incident lists. If the row is lost, the result says that nothing is known.
+func (e *entry) rowOf(name string) row {
+	if r := e.Rows.of(name); r != nil {
+		return *r
 	}
-	if e.Count == 1 && !e.AtLeast && slices.Contains(e.Services, name) {
-		return e
+	if e.Count == 1 && !e.AtLeast {
+		return e.asRow(name)
 	}
-	return nil
+	p := e.last()
+	unknown := episode{Number: 1, Down: e.began(), Ended: p.Ended, EndUnseen: p.EndUnseen, Unexamined: true}
+	return row{name: name, result: &result{Began: e.began(), Episode: unknown}}
 }
 
-// sharedRecord returns the narrowest entry that covers the services without a part.
-func (e *entry) sharedRecord() *entry {
-	if e.Parts != nil && e.Parts.Rest != nil {
-		return e.Parts.Rest
-	}
-	return e
-}
-
-// ownImpact returns the impact of an entry as that on a service.
-func (e *entry) ownImpact(name string, now time.Time) ServiceImpact {
-	t := e.last().totals(now)
-	return ServiceImpact{
-		Service: name, Impact: t.Impact, Clients: e.clientsText(t), Affected: t.shownAffected(), AtLeast: t.AtLeast,
-		Failures: e.last().Number,
-	}
-}
-
-// impactOn never blames a service for an outage that may have been that of another service.
-func (e *entry) impactOn(name string, now time.Time) ServiceImpact {
-	if own := e.recordOf(name); own != nil {
-		return own.ownImpact(name, now)
-	}
-	worst := e.sharedRecord().ownImpact(name, now)
-	if worst.Impact == ImpactOutage || worst.Impact == ImpactUnknown || e.AtLeast {
-		text := notRecorded + ", so it is not known whether its clients were affected."
-		return ServiceImpact{Service: name, Impact: ImpactUnknown, Clients: text, Shared: true}
-	}
-	worst.Shared = true
-	worst.Clients += " This is the worst case, because " + notRecorded + "."
-	return worst
-}
-
-// impacts returns the impact on each service that has a part.
-func (e *entry) impacts(now time.Time) (out []ServiceImpact) {
-	for _, name := range e.Parts.names() {
-		out = append(out, e.impactOn(name, now))
+// impacts returns the impact on some services that the incident lists, the worst first.
+func (e *entry) impacts(names []string, now time.Time) (out []ServiceImpact) {
+	known := map[*result]ServiceImpact{}
+	for _, name := range names {
+		r := e.rowOf(name)
+		s, isKnown := known[r.result]
+		if !isKnown {
+			p := &r.Episode
+			t := p.totals(now)
+			s = ServiceImpact{Impact: t.Impact, Affected: t.shownAffected(), AtLeast: t.AtLeast, Failures: p.Number}
+			s.Clients = p.clientsText(t, len(r.failed) > 0)
+			known[r.result] = s
+		}
+		s.Service, s.Failed = name, r.failed
+		out = append(out, s)
 	}
 	slices.SortStableFunc(out, worstFirst)
 	return out
@@ -76,6 +65,12 @@ func (e *entry) impacts(now time.Time) (out []ServiceImpact) {
 func worstFirst(a, b ServiceImpact) int {
 	return cmp.Or(cmp.Compare(b.Impact.rank(), a.Impact.rank()), cmp.Compare(b.Affected, a.Affected))
 }
+
+// FailedText names the failed endpoints.
+func (s ServiceImpact) FailedText() string { return humanize.Names(addressTexts(s.Failed), maxImpacts) }
+
+// Brief describes the impact in a few words.
+func (s ServiceImpact) Brief() string { return s.brief(s.Affected) }
 
 // brief describes the impact on a group of services. s lasted longest, and shortest is the shortest time in the group.
 func (s ServiceImpact) brief(shortest time.Duration) string {
@@ -121,23 +116,21 @@ func (x *Incident) AllServices() ImpactGroup {
 	return ImpactGroup{Services: x.Services, Unlisted: x.ServiceCount - len(x.Services), AtLeast: x.AtLeast}
 }
 
-// ServiceGroups lists each service once: with its result, or else in the last group.
+// ServiceGroups lists each service once: with its result, or else as a number in the last group.
 func (x *Incident) ServiceGroups() []ImpactGroup {
 	groups := x.ImpactGroups()
 	if groups == nil {
 		return []ImpactGroup{x.AllServices()}
 	}
-	rest := ImpactGroup{Text: "Not recorded separately", AtLeast: x.AtLeast}
-	for _, name := range x.Services {
-		if !slices.ContainsFunc(x.Impacts, func(s ServiceImpact) bool { return s.Service == name }) {
-			rest.Services = append(rest.Services, name)
-		}
+	if others := x.ServiceCount - len(x.Impacts); others > 0 {
+		groups = append(groups, ImpactGroup{Text: "Further names", Unlisted: others, AtLeast: x.AtLeast})
 	}
-	rest.Unlisted = max(x.ServiceCount-len(x.Impacts)-len(rest.Services), 0)
-	if len(rest.Services)+rest.Unlisted == 0 {
-		return groups
-	}
-	return append(groups, rest)
+	return groups
+}
+
+// LeavesOutNames reports whether ServiceGroups has more services than it shows, with at most so many in each group.
+func (x *Incident) LeavesOutNames(most int) bool {
+	return slices.ContainsFunc(x.ServiceGroups(), func(g ImpactGroup) bool { return g.Unlisted > 0 || len(g.Services) > most })
 }
 
 // FirstServices returns at most so many names, and words for the others.
@@ -199,7 +192,7 @@ func (s ServiceImpact) isLike(other ServiceImpact) bool {
 
 func (g ImpactGroup) line() string {
 	if g.Text == "" {
-		return g.ServicesText(maxParts)
+		return g.ServicesText(maxImpacts)
 	}
-	return g.Text + ": " + g.ServicesText(maxParts)
+	return g.Text + ": " + g.ServicesText(maxImpacts)
 }

@@ -12,9 +12,8 @@ import (
 
 // Limits of a journal. Those that ended first are forgotten first.
 const (
-	MaxBytes   = 512 << 10 // of JSON
-	maxEntries = 200
-	maxOpen    = maxEntries / 2 // so that one bad day leaves room for the days before
+	MaxBytes = 4 << 20 // of JSON
+	maxOpen  = 100     // so that one bad day leaves room for the days before
 )
 
 // Journal has the incidents that a node knows. The zero value is empty. Its methods are safe for concurrent use.
@@ -37,11 +36,27 @@ func (j *Journal) Edition() string {
 	return j.edition
 }
 
+func (e *entry) changed() { e.encoded, e.digest = nil, "" }
+
+// json leaves out rows that would fill most of the journal. They stay in memory until the incident is over, because its
+// faults are recognized by them.
 func (e *entry) json() []byte {
 	if e.encoded == nil {
 		e.encoded, _ = json.Marshal(e) // it has only plain values
+		if e.isTooLarge = len(e.encoded) > MaxBytes/4*3; e.isTooLarge {
+			bare := *e
+			bare.Rows = nil
+			e.encoded, _ = json.Marshal(&bare)
+		}
 	}
 	return e.encoded
+}
+
+func (e *entry) edition() string {
+	if e.digest == "" {
+		e.digest = digest(e.json())
+	}
+	return e.digest
 }
 
 func digest(parts ...[]byte) string {
@@ -61,13 +76,19 @@ func (j *Journal) size() (bytes int) {
 
 func (e *entry) noteDropped(ended time.Time) {
 	if stamp(ended).After(e.Dropped) {
-		e.Dropped, e.encoded = stamp(ended), nil
+		e.Dropped = stamp(ended)
+		e.changed()
 	}
 }
 
-// dropOldParts makes room by forgetting details before whole incidents. The newest entries, which come first, keep
-// up to a quarter of the room in any case, so that a full journal still has the details of last night.
-func (j *Journal) dropOldParts() {
+// dropOldRows makes room by forgetting rows before whole incidents. The newest entries, which come first, keep up to a
+// quarter of the room in any case, so that a full journal still has the rows of last night.
+func (j *Journal) dropOldRows() {
+	for _, e := range j.entries {
+		if e.isTooLarge && !e.isOpen() {
+			e.dropRows()
+		}
+	}
 	size := j.size()
 	newer := size
 	for _, e := range slices.Backward(j.entries) {
@@ -76,10 +97,15 @@ func (j *Journal) dropOldParts() {
 		if size <= MaxBytes || newer+before <= MaxBytes/4 {
 			return
 		}
-		if e.Parts != nil {
-			e.Parts, e.encoded = nil, nil
-			size -= before - len(e.json())
-		}
+		e.dropRows()
+		size -= before - len(e.json())
+	}
+}
+
+func (e *entry) dropRows() {
+	if e.Rows != nil {
+		e.Rows = nil
+		e.changed()
 	}
 }
 
@@ -87,7 +113,7 @@ func (j *Journal) dropOldParts() {
 func (j *Journal) trim(now time.Time) {
 	end := func(e *entry) time.Time { return cmp.Or(e.last().Ended, now) }
 	slices.SortStableFunc(j.entries, func(a, b *entry) int { return end(b).Compare(end(a)) })
-	j.dropOldParts()
+	j.dropOldRows()
 	if len(j.entries) >= maxOpen && j.entries[maxOpen-1].isOpen() { // no further incident is recorded now
 		nextHour := now.Truncate(time.Hour).Add(time.Hour) // so that the entry does not change with every look
 		j.entries[0].noteDropped(nextHour)
@@ -95,7 +121,7 @@ func (j *Journal) trim(now time.Time) {
 	for last := len(j.entries) - 1; last >= 0; last-- {
 		oldest := j.entries[last]
 		expired := now.Sub(end(oldest)) > keptFor
-		if !expired && len(j.entries) <= maxEntries && j.size() <= MaxBytes {
+		if !expired && j.size() <= MaxBytes {
 			break
 		}
 		j.entries = slices.Delete(j.entries, last, last+1)
@@ -106,7 +132,7 @@ func (j *Journal) trim(now time.Time) {
 	slices.SortFunc(j.entries, func(a, b *entry) int { return cmp.Or(a.began().Compare(b.began()), cmp.Compare(a.ID, b.ID)) })
 	var all [][]byte
 	for _, e := range j.entries {
-		all = append(all, e.json())
+		all = append(all, []byte(e.edition()))
 	}
 	if j.edition = ""; all != nil {
 		j.edition = digest(all...)

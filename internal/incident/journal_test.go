@@ -63,7 +63,7 @@ func (n *night) repair(after time.Duration, addresses ...string) {
 func (n *night) want(count int, texts ...string) {
 	n.Helper()
 	var all []string
-	for _, x := range n.journal.List(nil, n.now()) {
+	for _, x := range n.journal.List(Query{}, n.now()) {
 		all = append(all, x.Text())
 	}
 	if len(all) != count {
@@ -83,7 +83,7 @@ func TestFailoverFromProbeToReturn(t *testing.T) {
 	n := newNight(t)
 	n.InStep("cf")
 	began := n.now()
-	n.Sources.Probes = func(rota.TargetID) (status.TargetProbes, bool) { return status.TargetProbes{FirstFailure: began}, true }
+	n.Sources.FirstFailure = func(rota.TargetID) time.Time { return began }
 	n.fail(4*time.Second, first)
 	n.want(1, first+" failed", "(refused)", "not over", "at least 4s", "unknown   rota has not seen when")
 	n.Sources.Removal = func(string, rota.Key, string) witness.Removal {
@@ -94,7 +94,7 @@ func TestFailoverFromProbeToReturn(t *testing.T) {
 	n.wait(6 * time.Second)
 	n.repair(290*time.Second, first)
 	n.want(1, "Duration: 5m\n", "address for 7s,", "30s more", "the new answer is "+second+".", "All name servers", "tom forced up "+second+" in api.example.org", "!ann drained", "back in the answers", "!unknown")
-	if got := n.journal.List(n.State().Service("www.example.org."), n.now()); got != nil {
+	if got := n.journal.List(Query{Service: "www.example.org."}, n.now()); got != nil {
 		t.Errorf("of another service: %v", got)
 	}
 }
@@ -128,7 +128,7 @@ func TestReopenedIncidentHasAllCauses(t *testing.T) {
 			if err := follower.Add(n.journal.Entries(), n.now()); err != nil {
 				t.Fatal(err)
 			}
-			if got, want := follower.List(nil, n.now())[0].Cause, n.journal.List(nil, n.now())[0].Cause; got != want {
+			if got, want := follower.List(Query{}, n.now())[0].Cause, n.journal.List(Query{}, n.now())[0].Cause; got != want {
 				t.Errorf("after a merge the cause is %q, want %q", got, want)
 			}
 		})
@@ -215,7 +215,7 @@ func TestServiceSeesItsOwnAnswer(t *testing.T) {
 	n := newNight(t)
 	n.fail(0, first, "198.51.100.10")
 	for _, name := range []rota.Name{"api.example.org.", "www.example.org."} {
-		statustest.Mentions(t, n.journal.List(n.State().Service(name), n.now())[0].Text(), name.Short()+": the new answer is")
+		statustest.Mentions(t, n.journal.List(Query{Service: name}, n.now())[0].Text(), name.Short()+": the new answer is")
 	}
 }
 
@@ -255,25 +255,6 @@ func TestOneHostIsNotItsSite(t *testing.T) {
 	}
 }
 
-// Parts multiply the size of a large incident, but a full journal drops them before it drops incidents.
-func TestRoomForLargeIncidents(t *testing.T) {
-	n, repair := loseSite(t, 40, rota.Policy{})
-	repair(0, 40)
-	var copies Entries
-	for i := range maxEntries {
-		e := *n.journal.entries[0]
-		e.ID, e.encoded = fmt.Sprintf("%08x", i), nil
-		copies = append(copies, e.json())
-	}
-	bare := len(n.withoutParts()[0])
-	n.restartWith(copies)
-	kept := len(n.journal.entries)
-	t.Logf("%d incidents of %d bytes, or %d bytes without parts", kept, len(copies[0]), bare)
-	if kept < MaxBytes/bare*3/4 || bare > 6000 {
-		t.Error("the journal keeps too few incidents")
-	}
-}
-
 func TestOutage(t *testing.T) {
 	n := newNight(t)
 	n.fail(0, first, second, standby)
@@ -308,9 +289,7 @@ func TestTimeWithWorkingAnswersIsNoImpact(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNight(t)
-			n.Sources.Probes = func(rota.TargetID) (status.TargetProbes, bool) {
-				return status.TargetProbes{FirstFailure: n.now().Add(-4 * time.Second)}, true
-			}
+			n.Sources.FirstFailure = func(rota.TargetID) time.Time { return n.now().Add(-4 * time.Second) }
 			test(n)
 		})
 	}
@@ -392,15 +371,16 @@ func TestLeaderTakesWhatAnotherNodeHasSeen(t *testing.T) {
 	n.want(2, second+" failed", first+" failed", "!times")
 }
 
-func TestLimits(t *testing.T) {
+func TestIncidentsAreKeptFor400Days(t *testing.T) {
 	n := newNight(t)
 	n.fail(0, standby)
-	for range maxEntries + 5 {
-		n.fail(time.Hour, first)
+	for range 300 {
+		n.fail(24*time.Hour, first)
 		n.repair(time.Minute, first)
 	}
-	n.want(maxEntries, standby+" failed")
-	n.wait(keptFor + time.Minute)
+	n.wait(99 * 24 * time.Hour)
+	n.want(301, standby+" failed")
+	n.wait(302 * 24 * time.Hour)
 	n.want(1, standby+" failed")
 }
 
@@ -446,14 +426,17 @@ func loseSite(t *testing.T, services int, policy rota.Policy) (_ *night, repair 
 	return n, func(from, to int) { set(0, from, to, rota.Up) }
 }
 
-func TestLostSiteIsOneSmallIncident(t *testing.T) {
+func TestLostSiteIsOneIncident(t *testing.T) {
 	n, repair := loseSite(t, 2000, rota.Policy{})
-	n.want(1, "Site ams failed", "separately: 1980 more", "at least 60s")
-	if size, examined := len(n.journal.Entries()[0]), len(slices.Concat(n.Sources.View().FaultsByCause(nil)...)); size > 25000 || examined > 250 {
+	n.want(1, "Site ams failed", "Further names: 1960 more", "at least 60s")
+	if size, examined := len(n.journal.Entries()[0]), len(slices.Concat(n.Sources.View().FaultsByCause(nil)...)); size > 100_000 || examined > 250 {
 		t.Errorf("%d bytes, and %d services are examined", size, examined)
 	}
-	if n.journal.List(n.State().Service("s01999.example.org."), n.now()) == nil {
-		t.Error("a service that is not listed has no incident")
+	for name, failed := range map[rota.Name]string{"s00777.example.org.": "10.0.3.9", "s01999.example.org.": "10.0.7.207"} {
+		own := n.journal.List(Query{Service: name}, n.now())[0].Shown()
+		if own.Impact != ImpactFailover || own.FailedText() != failed {
+			t.Errorf("want a failover from %s, got %+v", failed, own)
+		}
 	}
 	repair(0, 1000)
 	n.want(1, "not over")
@@ -461,7 +444,7 @@ func TestLostSiteIsOneSmallIncident(t *testing.T) {
 	n.want(1, "Duration: 100s\n")
 
 	n, _ = loseSite(t, 800, rota.Policy{Failback: rota.FailbackManual}) // each of these is like no other
-	n.want(1, "separately: at least ")
+	n.want(1, "Further names: at least ")
 }
 
 // At a first start all services wait for verdicts, and the state changes many times.
@@ -481,7 +464,11 @@ func TestLookDuringTheWarmUpCopiesFewServices(t *testing.T) {
 }
 
 func FuzzAdd(f *testing.F) {
-	for _, s := range []string{`null`, `{"id":"a","episodes":[{}],"parts":{"by_name":{"a":null},"rest":{}}}`, `{"id":"a"}`, `{"id":"a","episodes":[{},{"number":9,"down":"2026-01-01T00:00:00Z"}],"members":[{}],"later":1}`} {
+	for _, s := range []string{
+		`null`, `{"id":"a","episodes":[{}],"parts":{"by_name":{"a":null},"rest":{}}}`, `{"id":"a"}`,
+		`{"id":"a","episodes":[{}],"rows":[{"names":{"192.0.2.20":["api.example.org"],"":["a","a"]}}]}`,
+		`{"id":"a","episodes":[{},{"number":9,"down":"2026-01-01T00:00:00Z"}],"members":[{}],"later":1}`,
+	} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -489,7 +476,7 @@ func FuzzAdd(f *testing.F) {
 		for range 2 {
 			_ = n.journal.Add(Entries{json.RawMessage(b)}, n.now()) // it must not panic, now or later
 			n.wait(time.Minute)
-			n.journal.List(nil, n.now())
+			n.journal.List(Query{}, n.now())
 		}
 	})
 }

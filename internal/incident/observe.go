@@ -2,6 +2,7 @@ package incident
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -11,38 +12,7 @@ import (
 
 // Observe records one moment. Only one goroutine may call it.
 func (j *Journal) Observe(v *status.View) {
-	l := &look{watched: j.watched()}
-	j.observe(v, l)
-	if len(l.missing) == 0 {
-		return
-	}
-	for _, name := range l.missing {
-		l.watched[name] = true
-	}
-	l.final = true
-	j.observe(v, l)
-}
-
-// look says which services status examines one by one.
-type look struct {
-	watched map[rota.Name]bool
-	missing []rota.Name // they need a second look at the same view
-	final   bool
-}
-
-// askFor reports whether some of the services need a second look, and will get it.
-func (l *look) askFor(services map[string]bool) bool {
-	before := len(l.missing)
-	for name := range services {
-		if !l.final && !l.watched[fullName(name)] {
-			l.missing = append(l.missing, fullName(name))
-		}
-	}
-	return len(l.missing) > before
-}
-
-func (j *Journal) observe(v *status.View, l *look) {
-	causes := v.FaultsByCause(l.watched) // it takes the longest, and readers need not wait for it
+	causes := v.FaultsByCause(j.watched()) // it takes the longest, and readers need not wait for it
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.started = cmp.Or(j.started, v.Now); j.since.IsZero() || j.leads && !v.HasAllReports {
@@ -52,29 +22,33 @@ func (j *Journal) observe(v *status.View, l *look) {
 		j.since, j.leads = v.Now, v.HasAllReports
 	}
 	m := newMoment(j, v)
-	m.look = l
+	m.mayHitMore = status.MayHitMore(causes)
 	for _, faults := range causes {
 		m.assign(faults)
 	}
 	records := v.Records()
 	for _, e := range j.entries {
-		switch faults := m.faults[e]; {
+		faults, lastLook := m.faults[e], e.seen
+		hits := faults.Hits()
+		switch {
 		case faults != nil:
+			e.Services = firstNames(e.Services, slices.Collect(maps.Keys(hits)))
 			m.update(e, faults)
 		case e.isOpen():
 			m.end(e)
 		case !e.takesFaultsAt(v.Now):
 			continue
 		}
-		m.updateParts(e, m.faults[e])
+		m.updateRows(e, hits, lastLook)
+		e.countRows(faults != nil && m.mayHitMore)
 		m.noteReturn(e)
-		e.readEvents(v.State, records)
-		e.encoded = nil
+		e.readEvents(records)
+		e.changed()
 	}
 	j.trim(v.Now)
 }
 
-// watched returns the services by which lasting incidents are recognized, and those that have a part in them.
+// watched returns the services by which lasting incidents are recognized, and their first services.
 func (j *Journal) watched() map[rota.Name]bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -83,13 +57,11 @@ func (j *Journal) watched() map[rota.Name]bool {
 		if !e.isOpen() {
 			continue
 		}
-		for _, name := range e.Parts.names() {
+		for _, name := range e.Services {
 			out[fullName(name)] = true
 		}
 		for _, m := range e.Members {
-			if m.isEndpoint() {
-				out[m.Endpoint.Service] = true
-			}
+			out[m.Endpoint.Service] = true
 		}
 	}
 	return out
@@ -99,11 +71,12 @@ func (j *Journal) watched() map[rota.Name]bool {
 type moment struct {
 	*Journal
 	view   *status.View
-	look   *look
 	waited map[string]time.Time // Journal.waiting of the moment before
 	byKey  map[string]*entry
 	faults map[*entry]status.Faults
 	open   int
+
+	mayHitMore bool // as status.MayHitMore
 }
 
 func newMoment(j *Journal, v *status.View) *moment {
@@ -169,15 +142,16 @@ func (m *moment) withoutSilences(all status.Faults) (faults, silences status.Fau
 func (m *moment) entryFor(faults status.Faults) *entry {
 	var known []*entry
 	for _, f := range faults {
-		if e := m.byKey[f.Key]; e != nil && !slices.Contains(known, e) {
+		e := m.byKey[f.Key]
+		if e == nil {
+			e = m.entryWithRow(f)
+		}
+		if e != nil && !slices.Contains(known, e) {
 			known = append(known, e)
 		}
 	}
 	if open := slices.DeleteFunc(slices.Clone(known), func(e *entry) bool { return !e.isOpen() }); len(open) > 0 {
 		return m.join(open)
-	}
-	if e := m.largeEntryFor(faults); e != nil {
-		return e
 	}
 	switch {
 	case !slices.ContainsFunc(faults, m.counts):
@@ -189,7 +163,6 @@ func (m *moment) entryFor(faults status.Faults) *entry {
 	}
 	first := newEpisode(m.view, faults, time.Time{})
 	e := &entry{ID: digest([]byte(m.view.Now.String()), []byte(faults[0].Key))[:idLength], Episodes: []episode{first}}
-	e.Parts = new(parts)
 	m.entries, m.open = append(m.entries, e), m.open+1
 	return e
 }
@@ -202,15 +175,11 @@ func (m *moment) counts(f *status.Fault) bool {
 	return m.view.Now.Sub(f.Since) >= f.Patience && m.view.Now.Sub(m.waiting[f.Key]) >= passingFor
 }
 
-// largeEntryFor returns an entry that has no room for all its faults, if these are some of the others: of its sites, or from the time of its failover.
-func (m *moment) largeEntryFor(faults status.Faults) *entry {
-	sites, first := faults.LostSites(), faults[0]
+// entryWithRow returns the entry in which the endpoint of a fault has failed lately, or nil. The members of an entry
+// are only the faults that were examined, and the other services may recover later.
+func (m *moment) entryWithRow(f *status.Fault) *entry {
 	for _, e := range m.entries {
-		if len(e.Members) < maxMembers || !e.takesFaultsAt(m.view.Now) || !first.IsEndpoint() {
-			continue
-		}
-		p, since := e.last(), stamp(first.Since)
-		if sites != nil && slices.Equal(sites, e.Sites) || e.isOpen() && !since.Before(p.Down) && !since.After(later(p.Down, p.Failover.Last)) && since.Before(e.seen) {
+		if r := e.Rows.with(f.Endpoint); r != nil && (r.isOpen() || m.view.Now.Sub(r.Episode.Ended) < returnsWithin) {
 			return e
 		}
 	}
@@ -239,14 +208,6 @@ func (m *moment) join(all []*entry) *entry {
 // isSettled reports whether this node knows all problems.
 func (m *moment) isSettled() bool { return m.leads && m.view.Now.Sub(m.since) >= settling }
 
-func (m *moment) update(e *entry, faults status.Faults) {
-	e.Sites = firstNames(e.Sites, faults.LostSites())
-	e.addServices(faults.Services())
-	m.follow(e, faults)
-	e.describe(faults)
-	e.noteProblem(faults)
-}
-
 // describe takes the title and the cause from the moment with the most faults. The last episode also gets its own
 // cause in this way, because a server may fail again for another reason.
 func (e *entry) describe(faults status.Faults) {
@@ -255,8 +216,7 @@ func (e *entry) describe(faults status.Faults) {
 		size += f.Services
 	}
 	p := e.last()
-	isKnown := p.Cause != "" && size <= p.Size
-	if isKnown || len(faults) == 0 {
+	if isKnown := p.Cause != "" && size <= p.Size; isKnown {
 		return
 	}
 	title, cause := faults.Describe()
@@ -266,34 +226,32 @@ func (e *entry) describe(faults status.Faults) {
 	}
 }
 
-// follow brings the members and episodes of an incident or a part up to date.
-func (m *moment) follow(e *entry, faults status.Faults) {
+// update brings an incident up to date that has faults now.
+func (m *moment) update(e *entry, faults status.Faults) {
 	returned := !e.isOpen()
-	if returned {
-		m.reopen(e, faults)
+	if returned && !e.last().resume(faults) {
+		next := newEpisode(m.view, faults, e.last().Ended)
+		next.follow(e.last())
+		e.Episodes = withoutMiddle(append(e.Episodes, next), maxEpisodes)
 	}
 	for _, f := range faults {
 		e.Level = e.Level.Worse(f.Level)
 	}
 	p := e.last()
 	m.updateMembers(e, faults, returned)
-	p.observeFailover(m.view, faults.Endpoints(), e.Services)
-	p.observeShift(m.view, faults, e.previousEnd())
-	p.observeUndone(faults)
-	p.observeHarm(m.view.Now, e.seen, faults, m.isSettled() || !p.Harm.From.Before(stamp(m.knowsSince)))
-	e.seen = m.view.Now
+	m.observeEpisode(p, faults, e.Services, e.previousEnd(), e.seen)
+	e.Sites, e.seen = firstNames(e.Sites, faults.LostSites()), m.view.Now
+	e.describe(faults)
+	e.noteProblem(faults)
 }
 
-// reopen begins another episode, unless the last one had not really ended.
-func (m *moment) reopen(e *entry, faults status.Faults) {
-	p := e.last()
-	if slices.ContainsFunc(faults, func(f *status.Fault) bool { return f.Since.Before(p.Ended) }) {
-		p.Ended, p.EndText, p.EndUnseen, p.Back = time.Time{}, "", false, time.Time{}
-		return
-	}
-	next := newEpisode(m.view, faults, p.Ended)
-	next.follow(p)
-	e.Episodes = withoutMiddle(append(e.Episodes, next), maxEpisodes)
+// observeEpisode judges one moment, by the same rules for an incident and for each of its rows. The answers of the
+// services are noted.
+func (m *moment) observeEpisode(p *episode, faults status.Faults, services []string, previousEnd, lastLook time.Time) {
+	p.observeFailover(m.view, faults.Endpoints(), services)
+	p.observeShift(m.view, faults, previousEnd)
+	p.observeUndone(faults)
+	p.observeHarm(m.view.Now, lastLook, faults, m.isSettled() || !p.Harm.From.Before(stamp(m.knowsSince)))
 }
 
 func (m *moment) updateMembers(e *entry, faults status.Faults, returned bool) {
@@ -424,7 +382,7 @@ func (m *moment) end(e *entry) {
 }
 
 // noteReturn notes when the DNS has the endpoints again that left the answers. A member stands for all services with the
-// same check, and these can return at different times. So an incident also waits for its parts.
+// same check, and these can return at different times. So an incident also waits for its first rows.
 func (m *moment) noteReturn(e *entry) {
 	p := e.last()
 	hasLeftAnswers := e.ofEndpoints() && !p.Failover.Last.IsZero()
@@ -432,19 +390,20 @@ func (m *moment) noteReturn(e *entry) {
 	if e.isOpen() || !awaitsReturn {
 		return
 	}
-	var back time.Time
-	for _, part := range e.Parts.all() {
-		own := part.last()
-		if own.Back.IsZero() && !own.Failover.Last.IsZero() {
-			return
-		}
-		back = later(back, own.Back)
-	}
+	var left []rota.EndpointID
 	for _, x := range e.Members {
-		if !x.isEndpoint() || x.Unused {
-			continue
+		if x.isEndpoint() && !x.Unused {
+			left = append(left, x.Endpoint)
 		}
-		at := m.view.RecoveryOf(x.Endpoint).Answered
+	}
+	for _, r := range e.Rows[:min(len(e.Rows), maxNames)] {
+		if len(r.failed) == 1 && !r.Episode.Failover.Last.IsZero() { // of several addresses, one may be a standby
+			left = append(left, r.endpoint(r.failed[0]))
+		}
+	}
+	var back time.Time
+	for _, id := range left {
+		at := m.view.RecoveryOf(id).Answered
 		if at.IsZero() {
 			return
 		}

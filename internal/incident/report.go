@@ -47,7 +47,7 @@ type Incident struct {
 	Affected time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers are known to have given such answers. Caches add the TTL."`
 
 	ServiceImpact *ServiceImpact  `json:"service_impact,omitempty" doc:"The impact on the service that the request names."`
-	Impacts       []ServiceImpact `json:"impacts,omitempty" doc:"The impact on each of up to 40 services, the worst first."`
+	Impacts       []ServiceImpact `json:"impacts,omitempty" doc:"The impact on each service, the worst first. Only a request with an id gets more than 40."`
 
 	Sites        []string `json:"sites,omitempty" doc:"Sites that at least one of the services has lost."`
 	Services     []string `json:"services" nullable:"false" doc:"The first 20."`
@@ -90,66 +90,92 @@ const (
 	stepBack      = "back"
 )
 
-// List returns the incidents of a service, or all if it is nil: those that last first, and then the newest.
-func (j *Journal) List(svc *rota.Service, now time.Time) (out []Incident) {
+// Query selects incidents. A zero field is no limit.
+type Query struct {
+	ID           string
+	Service      rota.Name
+	Since, Until time.Time
+	Limit        int
+
+	Allows func(rota.Name) bool // the reader may learn nothing about other services
+}
+
+// shown returns the impacts that a report has. Those of a large incident would make a list of incidents too long.
+func (q Query) shown(all []ServiceImpact) []ServiceImpact {
+	if q.ID != "" {
+		return all
+	}
+	return slices.Clone(all[:min(len(all), maxImpacts)])
+}
+
+// List returns some incidents: those that last first, and then the newest.
+func (j *Journal) List(q Query, now time.Time) (out []Incident) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, e := range slices.Backward(j.entries) {
-		if svc == nil || e.concerns(svc) {
-			out = append(out, e.report(svc, now))
+	entries := slices.Clone(j.entries)
+	slices.Reverse(entries)
+	slices.SortStableFunc(entries, func(a, b *entry) int { return rota.OneIf(b.isOpen()) - rota.OneIf(a.isOpen()) })
+	for _, e := range entries {
+		isAsked := (q.ID == "" || e.ID == q.ID) && (q.Service == "" || e.concerns(q.Service))
+		switch {
+		case q.Limit > 0 && len(out) == q.Limit:
+			return out
+		case !isAsked || !e.overlaps(q.Since, q.Until):
+		case q.Allows == nil:
+			out = append(out, e.report(q, now))
+		default:
+			if names := q.allowedNames(e); len(names) > 0 {
+				out = append(out, e.reportWithin(names, q, now))
+			}
 		}
 	}
-	slices.SortStableFunc(out, lastingFirst)
 	return out
+}
+
+func (q Query) allowedNames(e *entry) []string {
+	names := []string{q.Service.Short()}
+	if q.Service == "" {
+		names = e.names()
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return !q.Allows(fullName(name)) })
 }
 
 // About returns the ids of the incidents in which one of the endpoints has failed, and of those that concern a service
 // whose endpoints are all among them.
 func (j *Journal) About(st *state.State, endpoints []rota.EndpointID) map[string]bool {
-	addresses, counts := map[netip.Addr]bool{}, map[rota.Name]int{}
+	addresses := map[string][]netip.Addr{}
 	for _, id := range endpoints {
-		counts[id.Service]++
+		addresses[id.Service.Short()] = append(addresses[id.Service.Short()], id.Address)
 	}
-	var services []*rota.Service
-	for name, count := range counts {
-		if svc := st.Service(name); svc != nil && len(svc.Endpoints) == count {
-			services = append(services, svc)
-			delete(counts, name)
-		}
-	}
-	for _, id := range endpoints {
-		if counts[id.Service] > 0 { // a member stands for all services with the same check
-			addresses[id.Address] = true
-		}
-	}
-	hasAddress := func(e *entry) bool {
-		return slices.ContainsFunc(e.Members, func(m member) bool { return addresses[m.Endpoint.Address] })
+	isWhole := map[string]bool{}
+	for name, own := range addresses {
+		svc := st.Service(fullName(name))
+		isWhole[name] = svc != nil && len(svc.Endpoints) == len(own)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	ids := map[string]bool{}
 	for _, e := range j.entries {
-		ids[e.ID] = slices.ContainsFunc(append(e.Parts.all(), e), hasAddress) || slices.ContainsFunc(services, e.concerns)
+		ids[e.ID] = slices.ContainsFunc(e.names(), func(name string) bool {
+			hasFailed := func(a netip.Addr) bool { return slices.Contains(e.rowOf(name).failed, a) }
+			return isWhole[name] || slices.ContainsFunc(addresses[name], hasFailed)
+		})
 	}
 	return ids
 }
 
-func lastingFirst(a, b Incident) int {
-	return rota.OneIf(b.Ended.IsZero()) - rota.OneIf(a.Ended.IsZero())
-}
-
-func (e *entry) report(svc *rota.Service, now time.Time) Incident {
+func (e *entry) report(q Query, now time.Time) Incident {
 	p := e.last()
 	t := p.totals(now)
 	x := Incident{
-		ID: e.ID, Title: e.Title, Cause: e.causes(), Level: e.Level, Impact: t.Impact, Clients: e.clientsText(t), Affected: t.Affected,
+		ID: e.ID, Title: e.Title, Cause: e.causes(), Level: e.Level,
+		Impact: t.Impact, Clients: p.clientsText(t, e.ofEndpoints()), Affected: t.Affected,
 		Sites: e.Sites, Services: e.Services, ServiceCount: e.Count, AtLeast: e.AtLeast,
 		Began: e.began(), Ended: p.Ended, EndUnseen: p.EndUnseen, Duration: shownLength(e.began(), cmp.Or(p.Ended, now)),
-		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(svc), Impacts: e.impacts(now),
+		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(q.Service), Impacts: q.shown(e.impacts(e.names(), now)),
 	}
-	if svc != nil {
-		own := e.impactOn(svc.Name.Short(), now)
-		x.ServiceImpact = &own
+	if q.Service != "" {
+		x.ServiceImpact = &e.impacts([]string{q.Service.Short()}, now)[0]
 	}
 	return x
 }
@@ -176,8 +202,9 @@ func shownLength(from, until time.Time) time.Duration {
 
 func span(d time.Duration) string { return humanize.Span(max(d.Round(time.Second), time.Second)) }
 
-func (e *entry) clientsText(t totals) string {
-	p, length, caches := e.last(), span(t.shownAffected()), ""
+// clientsText describes the totals of an episode. ofEndpoints says whether endpoints have failed.
+func (p *episode) clientsText(t totals, ofEndpoints bool) string {
+	length, caches := span(t.shownAffected()), ""
 	if t.AtLeast {
 		length = "at least " + length
 	} else if p.AtMost {
@@ -189,12 +216,15 @@ func (e *entry) clientsText(t totals) string {
 	if ttl := p.Failover.TTL; ttl > 0 {
 		caches = " Resolvers may have cached that answer for " + span(ttl) + " more."
 	}
+	if p.Failover.OldTTL {
+		caches += " That time was left of a former, longer TTL, so clients have lost more time than the name servers."
+	}
 	switch {
 	case p.Harm.lasts():
-		return "If the checks are right, clients are affected now. " + cmp.Or(p.Harm.Last, p.Harm.Text)
+		return strings.TrimSpace("If the checks are right, clients are affected now. " + cmp.Or(p.Harm.Last, p.Harm.Text))
 	case t.Impact == ImpactOutage:
 		return "Clients were affected for " + length + ": failover did not protect them in that time." + caches
-	case t.Impact == ImpactFailover && p.Failover.Share > 0 && !e.ofEndpoints():
+	case t.Impact == ImpactFailover && p.Failover.Share > 0 && !ofEndpoints:
 		return fmt.Sprintf("The target of a shift had %d %% of the answers when it failed a check. ", p.Failover.Share) +
 			"It kept this share for " + length + ", until rota ended the shift." + caches
 	case t.Impact == ImpactFailover:
@@ -203,7 +233,9 @@ func (e *entry) clientsText(t totals) string {
 		return "Clients were not affected, because the failed endpoints were not in any DNS answer."
 	case p.CutOff > 0:
 		return "It is not known what clients got, because rota's node reached neither its endpoints nor a receiver."
-	case !e.ofEndpoints():
+	case p.Unexamined:
+		return "rota has no record of what the clients of this service got."
+	case !ofEndpoints:
 		return "No effect on clients is known."
 	}
 	return "It is not known whether clients got a failing address."
@@ -231,8 +263,8 @@ func (l *timeline) addIfPast(at time.Time, kind, text string) {
 	}
 }
 
-// timeline has the failures by which the impact on svc is judged, or those of the whole incident if svc is nil.
-func (e *entry) timeline(svc *rota.Service) (out []Step) {
+// timeline returns the steps of the whole incident. If it knows the new answer of a service, it names that answer.
+func (e *entry) timeline(service rota.Name) (out []Step) {
 	var l timeline
 	for i, s := range e.Notes { // first, because an order has the same time as its effect
 		if e.NotesCut && i == maxNotes/2 {
@@ -240,19 +272,15 @@ func (e *entry) timeline(svc *rota.Service) (out []Step) {
 		}
 		l.add(s.At, s.Kind, s.Text)
 	}
-	record := e
-	if svc != nil {
-		record = cmp.Or(e.Parts.of(svc.Name.Short()), e.sharedRecord())
-	}
 	number := 0
-	for i := range record.Episodes {
-		p := &record.Episodes[i]
+	for i := range e.Episodes {
+		p := &e.Episodes[i]
 		if n := p.Number - number - 1; n > 0 {
 			l.add(time.Time{}, stepOmitted, "Not listed: "+humanize.Count(n, "more failure")+".")
 		}
-		if number, l.at = p.Number, p.Down; record.ofEndpoints() || p.Failover.Share > 0 {
+		if number, l.at = p.Number, p.Down; e.ofEndpoints() || p.Failover.Share > 0 {
 			l.addFailure(p)
-			l.addFailover(&p.Failover, svc)
+			l.addFailover(&p.Failover, service)
 		} else {
 			l.add(p.Down, stepProblem, "The problem begins.")
 		}
@@ -277,7 +305,7 @@ func (l *timeline) addFailure(p *episode) {
 	}
 }
 
-func (l *timeline) addFailover(x *failover, svc *rota.Service) {
+func (l *timeline) addFailover(x *failover, service rota.Name) {
 	if x.Last.IsZero() {
 		return
 	}
@@ -290,10 +318,10 @@ func (l *timeline) addFailover(x *failover, svc *rota.Service) {
 		what = " removes the last failed address. "
 	}
 	answer := x.Answer
-	if svc != nil && x.Answers[svc.Name.Short()] != "" {
-		answer = svc.Name.Short() + ": " + x.Answers[svc.Name.Short()] + "."
+	if own := x.Answers[service.Short()]; own != "" {
+		answer = service.Short() + ": " + own + "."
 	}
-	l.add(x.Last, stepAnswer, who+what+answer)
+	l.add(x.Last, stepAnswer, strings.TrimSpace(who+what+answer))
 	switch {
 	case x.Visible.IsZero():
 		l.add(x.Visible, stepVisible, "rota has not seen when all name servers had the change.")
@@ -370,11 +398,15 @@ func (x *Incident) Text() string {
 	}
 	line("Duration:", x.Length()+humanize.InBrackets(x.Flapping()))
 	line("Cause:", x.Cause)
+	line("Failed:", x.Shown().FailedText())
 	line("Impact:", x.Shown().Clients)
 	label := "Services:"
 	for _, g := range x.ServiceGroups() {
 		line(label, g.line())
 		label = ""
+	}
+	if x.LeavesOutNames(maxImpacts) {
+		line("", "`rota get incidents "+x.ID+" -o json` lists all recorded names.")
 	}
 	if x.Shown().Affected > 0 {
 		line("Note:", lengthsNote)

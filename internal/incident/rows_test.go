@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -43,7 +46,7 @@ func sharedHost(t *testing.T, services int, further ...string) *night {
 
 func (n *night) wantImpact(name string, want Impact, texts ...string) {
 	n.Helper()
-	x := n.journal.List(n.State().Service(fullName(name)), n.now())[0]
+	x := n.journal.List(Query{Service: fullName(name)}, n.now())[0]
 	if got := x.Shown().Impact; got != want || x.Impact != ImpactOutage {
 		n.Errorf("%s: %s, want %s; the whole incident: %s\n%s", name, got, want, x.Impact, x.Text())
 	}
@@ -57,12 +60,12 @@ func (n *night) restartWith(stored Entries) {
 	}
 }
 
-// withoutParts returns the entries as an older release stores and sends them.
-func (n *night) withoutParts() (out Entries) {
+// withoutRows returns the entries as a full journal has them.
+func (n *night) withoutRows() (out Entries) {
 	for _, e := range n.journal.entries {
-		old := *e
-		old.Parts, old.encoded = nil, nil
-		out = append(out, old.json())
+		bare := *e
+		bare.dropRows()
+		out = append(out, bare.json())
 	}
 	return out
 }
@@ -72,11 +75,11 @@ func TestEachServiceHasItsOwnImpact(t *testing.T) {
 	for range 6 {
 		n.fail(time.Minute, first)
 		n.wantImpact("s00002.example.org", ImpactFailover, "!affected now", "s00002.example.org: the new answer")
-		n.wantImpact(wiki, ImpactOutage, "affected now", "!the new answer")
+		n.wantImpact(wiki, ImpactOutage, "affected now", "Failed:   "+first)
 		n.repair(time.Minute, first)
 	}
 	n.restartWith(n.journal.Entries())
-	n.wantImpact(www, ImpactFailover, "!did not protect", "!no endpoint is up")
+	n.wantImpact(www, ImpactFailover, "!did not protect")
 	n.wantImpact(wiki, ImpactOutage, "6m in total: failover did not protect")
 	n.wantImpact(spare, ImpactNone)
 	n.want(1, "Outage for at least 6m in total (6 failures): "+wiki, "No impact: "+spare)
@@ -97,14 +100,14 @@ func TestOneOutageAmongManyFailovers(t *testing.T) {
 	n.fail(0, first)
 	n.wait(time.Minute)
 	n.repair(time.Minute, first)
-	n.wantImpact(www, ImpactFailover, "!worst case")
-	n.wantImpact("s01999.example.org", ImpactFailover, "worst case", "!no endpoint is up")
+	n.wantImpact(www, ImpactFailover)
+	n.wantImpact("s01999.example.org", ImpactFailover)
 	n.wantImpact(wiki, ImpactOutage)
 }
 
 func TestOneFailoverAmongManyOutages(t *testing.T) {
 	var withoutStandby []string
-	for i := range 2 * maxParts {
+	for i := range 2 * maxImpacts {
 		withoutStandby = append(withoutStandby, fmt.Sprintf("a%d.example.org", i))
 	}
 	n := sharedHost(t, 1, withoutStandby...)
@@ -115,8 +118,8 @@ func TestOneFailoverAmongManyOutages(t *testing.T) {
 	n.wantImpact(spare, ImpactNone)
 }
 
-// The last services get a part only when their second host fails too. The panic then puts the first host back.
-func TestLatePartCountsNoTimeWithAWorkingHost(t *testing.T) {
+// When the second host fails too, the panic puts the first host back.
+func TestRowCountsNoTimeWithAWorkingHost(t *testing.T) {
 	n := sharedHost(t, 30)
 	spec := n.State().Spec()
 	for i := range 30 {
@@ -144,40 +147,171 @@ func TestOutageOfTheWholeTimeHasOneLength(t *testing.T) {
 	}
 }
 
-func TestPartsGiveWayToIncidents(t *testing.T) {
-	n := sharedHost(t, 30)
-	for range 60 {
-		n.fail(time.Hour, first)
-		n.repair(time.Minute, first)
-	}
-	n.want(60)
-	n.wantImpact(www, ImpactFailover)
-	n.follow(new(Journal))
-	if n.journal.entries[0].Parts != nil {
-		t.Error("the oldest incident still has its parts")
+func TestNamesOfAnotherServerInTheSiteAreNotConcerned(t *testing.T) {
+	const other, healthy = "192.0.2.30", "192.0.2.31"
+	n := sharedHost(t, 50)
+	n.edit(func(s *rota.Spec) {
+		s.Services = append(s.Services, statustest.Service("y.example.org", healthy), statustest.Service("z.example.org", other))
+	})
+	n.fail(time.Hour, first)
+	n.repair(time.Minute, first)
+	n.fail(time.Minute, other)
+	n.want(2, "!failed 2 times")
+	for name, want := range map[rota.Name]int{"y.example.org.": 0, "z.example.org.": 1, "s00049.example.org.": 1} {
+		if got := len(n.journal.List(Query{Service: name}, n.now())); got != want {
+			t.Errorf("%s has %d incidents, want %d", name, got, want)
+		}
 	}
 }
 
-func TestEntriesOfAnOlderRelease(t *testing.T) {
-	n := sharedHost(t, 1)
-	add := func(more Entries) {
-		if err := n.journal.Add(more, n.now()); err != nil {
-			t.Fatal(err)
+func TestNamesThatRecoverOneByOneHaveOneIncident(t *testing.T) {
+	const names = 60
+	n := sharedHost(t, names)
+	n.reportNoOpinions()
+	var targets []rota.TargetID
+	n.edit(func(s *rota.Spec) {
+		s.Services = s.Services[:names]
+		for i := range s.Services {
+			s.Services[i].Endpoints = slices.Clone(s.Services[i].Endpoints)
+			e := &s.Services[i].Endpoints[0]
+			e.Checks = []rota.Use{{Check: new(statustest.Check())}}
+			e.Checks[0].Check.Path = fmt.Sprint("/", i)
+			targets = append(targets, e.Target(e.Checks[0]).ID)
+		}
+	})
+	decide := func(targets []rota.TargetID, s rota.Status) {
+		e := state.Event{At: n.now(), Kind: state.EventVerdicts}
+		for _, id := range targets {
+			v := statustest.Verdict(first, s, statustest.Refused)
+			v.Target, v.Since = id, e.At
+			e.Verdicts = append(e.Verdicts, v)
+		}
+		n.Must(t, e)
+		n.wait(time.Second)
+	}
+	decide(targets, rota.Up)
+	n.wait(time.Hour)
+	decide(targets, rota.Down)
+	for some := range slices.Chunk(targets, names/2) {
+		n.want(1, "not over")
+		decide(some, rota.Up)
+	}
+	n.want(1, "Duration: 2s\n")
+}
+
+func TestNamesBeyondTheSampleHaveAnUnknownResult(t *testing.T) {
+	n := sharedHost(t, 700)
+	n.edit(func(s *rota.Spec) {
+		for i := range s.Services {
+			s.Services[i].Policy.Failback = rota.FailbackManual
+		}
+	})
+	n.fail(time.Hour, first)
+	n.repair(time.Minute, first)
+	for name, want := range map[rota.Name]Impact{fullName(www): ImpactFailover, "s00699.example.org.": ImpactUnknown} {
+		x := n.journal.List(Query{Service: name, Until: n.now().Add(-time.Second)}, n.now())[0]
+		if own := x.Shown(); own.Impact != want || own.FailedText() != first || x.ServiceCount != 702 || x.AtLeast {
+			t.Errorf("want %s, got %+v among %d names", want, own, x.ServiceCount)
 		}
 	}
-	n.fail(0, first)
-	add(n.withoutParts())
-	n.wantImpact(www, ImpactFailover)
+}
 
-	early := n.journal.Entries()
-	n.fail(time.Minute, second)
-	n.repair(time.Minute, first, second)
-	old := n.withoutParts()
-	n.restartWith(old)
-	n.wantImpact(www, ImpactUnknown, "no separate record", "!did not protect")
-	n.restartWith(early)
-	add(old)
-	n.wantImpact(www, ImpactUnknown)
+// While a publisher writes, each of its services is like no other, so most of them are beyond the sample.
+func TestNamesGetTheirResultWhenThePublisherHasWritten(t *testing.T) {
+	n := sharedHost(t, 700)
+	n.edit(func(s *rota.Spec) {
+		for i := range s.Services {
+			s.Services[i].Publish = []string{"cf"}
+		}
+	})
+	n.InStep("cf")
+	n.wait(time.Hour)
+	live := n.Sources.Publishers
+	writing := live()
+	for i := range writing[0].Zones {
+		writing[0].Zones[i].State = "writing"
+	}
+	n.Sources.Publishers = func() []status.PublisherStatus { return writing }
+	n.fail(0, first)
+	if got := n.journal.List(Query{Service: "s00699.example.org."}, n.now())[0].Shown(); got.Impact != ImpactUnknown {
+		t.Errorf("during the write: %+v", got)
+	}
+	n.Sources.Publishers = live
+	n.wait(time.Second)
+	n.wantImpact("s00699.example.org", ImpactFailover)
+}
+
+func TestFormerTTLIsNamed(t *testing.T) {
+	for left, want := range map[time.Duration]string{time.Hour: "for 1h more. That time was left of a former", time.Second: "!former"} {
+		n := sharedHost(t, 1)
+		old := readiness.OldTTL{Seconds: 3600, Until: n.now().Add(left)}
+		n.Sources.OldTTLs = func() readiness.OldTTLs { return func(string, rota.Name) readiness.OldTTL { return old } }
+		n.fail(0, first)
+		n.wantImpact(www, ImpactFailover, want)
+	}
+}
+
+func TestOldestRowsGiveWayToIncidents(t *testing.T) {
+	const incidents, last = 25, "s09999.example.org."
+	n := sharedHost(t, 10_000)
+	n.fail(0, first)
+	n.repair(time.Minute, first)
+	var copies Entries
+	for i := range incidents {
+		e := *n.journal.entries[0]
+		e.ID, e.Episodes = fmt.Sprintf("%08x", i), slices.Clone(e.Episodes)
+		e.last().Down = e.last().Down.Add(time.Duration(i) * time.Hour)
+		e.last().Ended = e.last().Down.Add(time.Minute)
+		e.changed()
+		copies = append(copies, e.json())
+	}
+	t.Logf("an incident has %d bytes", len(copies[0]))
+	n.passed += incidents * time.Hour
+	n.restartWith(copies)
+	n.want(incidents)
+	own := n.journal.List(Query{Service: last}, n.now())
+	counted, atLeast := n.journal.Tally(statustest.Start, n.now()).Of(last)
+	if len(own) < 15 || own[0].ID != fmt.Sprintf("%08x", incidents-1) || counted != len(own) || !atLeast || n.journal.size() > MaxBytes {
+		t.Errorf("%d incidents are listed and %d are counted (at least: %v) in %d bytes", len(own), counted, atLeast, n.journal.size())
+	}
+
+	// A follower copies all of that, and a new leader gets it back, in messages that every release accepts.
+	for _, pair := range [][2]*Journal{{new(Journal), n.journal}, {n.journal, new(Journal)}} {
+		follower, leader := pair[0], pair[1]
+		want := n.journal.Edition()
+		for range incidents {
+			err := follower.Follow(func(q Request) (Reply, error) {
+				r, err := leader.Serve(q, n.now())
+				if b, _ := json.Marshal([]any{q, r}); len(b) > 1<<20 {
+					t.Fatalf("a request and its reply have %d bytes", len(b))
+				}
+				return r, err
+			}, n.now())
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if follower.Edition() != want || leader.Edition() != want {
+			t.Error("the copy differs")
+		}
+	}
+}
+
+func TestIncidentOfA33e1a64Opens(t *testing.T) {
+	var stored Entries
+	b, err := os.ReadFile("testdata/incidents-a33e1a64.json")
+	if err = cmp.Or(err, json.Unmarshal(b, &stored)); err != nil {
+		t.Fatal(err)
+	}
+	n := sharedHost(t, 30)
+	n.passed += time.Hour
+	n.restartWith(stored)
+	n.follow(new(Journal))
+	n.wantImpact(www, ImpactFailover, "Failed:   "+first, "Further names: 11 more")
+	n.wantImpact(wiki, ImpactOutage, "2m in total")
+	if count, atLeast := n.journal.Tally(statustest.Start, n.now()).Of("s00029.example.org."); count != 0 || !atLeast {
+		t.Errorf("a name that was not stored has %d incidents, at least: %v", count, atLeast)
+	}
 }
 
 func TestScopeHidesOtherServices(t *testing.T) {
@@ -186,29 +320,19 @@ func TestScopeHidesOtherServices(t *testing.T) {
 	n.fail(time.Second, first)
 	within := func(name string) string {
 		allows := func(n rota.Name) bool { return n.Short() == name }
-		b, err := json.Marshal(n.journal.ListWithin(Scope{allows, n.State().ServiceList()}, n.now()))
+		b, err := json.Marshal(n.journal.List(Query{Allows: allows}, n.now()))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return string(b)
 	}
-	statustest.Mentions(t, within(www), first+" failed", "refused", `"impact":"failover"`)
+	statustest.Mentions(t, within("s00099.example.org"), first+" failed", "refused", `"impact":"failover"`, "!s0000", "!wiki")
 	statustest.Mentions(t, within(wiki), `"impact":"outage"`, "!s000", "!"+second)
 	for range 2 {
-		for _, name := range []string{www, "s00007.example.org", "s00099.example.org"} {
+		for _, name := range []string{www, "s00007.example.org"} {
 			statustest.Mentions(t, within(name), name, `"service_count":1,`, "!wiki", "!spare", "!s00001", "!outage", "!tom")
 		}
 		statustest.Mentions(t, within("else.example.org"), "!id")
-		n.restartWith(n.withoutParts())
-	}
-}
-
-func TestScopeCopiesOnlyItsOwnServices(t *testing.T) {
-	const services = 1000
-	n := sharedHost(t, services)
-	n.fail(0, first)
-	scope := Scope{func(name rota.Name) bool { return name.Short() == wiki }, n.State().ServiceList()}
-	if got := testing.AllocsPerRun(1, func() { n.journal.ListWithin(scope, n.now()) }); got > services/2 {
-		t.Errorf("a request for one name takes %.0f allocations", got)
+		n.restartWith(n.withoutRows())
 	}
 }

@@ -19,16 +19,16 @@ func TestTallyCountsWhatTheListShows(t *testing.T) {
 	for _, n := range []*night{hosts, site} {
 		tally := n.journal.Tally(statustest.Start, n.now().Add(time.Second))
 		for svc := range n.State().ServiceList().All() {
-			want := len(n.journal.List(svc, n.now()))
-			if got, _ := tally.Of(svc); got != want || want == 0 {
+			want := len(n.journal.List(Query{Service: svc.Name}, n.now()))
+			if got, _ := tally.Of(svc.Name); got != want || want == 0 {
 				t.Errorf("%s: counted %d, listed %d", svc.Name, got, want)
 			}
 		}
 	}
-	stranger := statustest.Service("other.example.org", "203.0.113.99")
-	stranger.Endpoints[0].Site = "elsewhere"
-	for n, want := range map[*night]bool{hosts: false, site: true} { // the site has more addresses than an entry
-		if got, atLeast := n.journal.Tally(statustest.Start, n.now().Add(time.Second)).Of(&stranger); got != 0 || atLeast != want {
+	manual, _ := loseSite(t, 600, rota.Policy{Failback: rota.FailbackManual}) // too many to be examined
+	for n, want := range map[*night]bool{hosts: false, site: false, manual: true} {
+		got, atLeast := n.journal.Tally(statustest.Start, n.now().Add(time.Second)).Of("other.example.org.")
+		if got != 0 || atLeast != want {
 			t.Errorf("another service has %d incidents, at least: %v, want %v", got, atLeast, want)
 		}
 	}
@@ -37,30 +37,22 @@ func TestTallyCountsWhatTheListShows(t *testing.T) {
 func TestTallyKnowsOfDroppedIncidents(t *testing.T) {
 	n := newNight(t)
 	svc := n.State().Service(statustest.API + ".")
-	want := func(j *Journal, since time.Time, count int, atLeast bool) {
-		t.Helper()
-		if got, more := j.Tally(since, n.now()).Of(svc); got != count || more != atLeast {
-			t.Errorf("got %d, at least: %v; want %d, at least: %v", got, more, count, atLeast)
-		}
-	}
 	var ends []time.Time
-	fail := func(times int) {
-		for range times {
-			n.fail(time.Hour, first)
-			n.repair(time.Minute, first)
-			ends = append(ends, n.now())
-		}
+	for range 6 {
+		n.fail(time.Hour, first)
+		n.repair(time.Minute, first)
+		ends = append(ends, n.now())
 	}
-	fail(maxEntries)
-	want(n.journal, statustest.Start, maxEntries, false)
-	follower := new(Journal)
-	n.follow(follower)
-	fail(2)
-	n.follow(follower)
+	for _, e := range n.journal.entries {
+		e.Cause = strings.Repeat("x", MaxBytes/5)
+		e.changed()
+	}
+	n.wait(time.Hour)
 	n.restartWith(n.journal.Entries())
-	for _, j := range []*Journal{n.journal, follower} {
-		want(j, ends[0], maxEntries, true)
-		want(j, ends[1], maxEntries, false)
+	for since, want := range map[time.Time]bool{ends[0]: true, ends[1]: false} {
+		if count, atLeast := n.journal.Tally(since, n.now()).Of(svc.Name); count != 4 || atLeast != want {
+			t.Errorf("got %d, at least: %v; want 4, at least: %v", count, atLeast, want)
+		}
 	}
 }
 
@@ -69,25 +61,25 @@ func TestTallyKnowsOfIncidentsWithoutRoom(t *testing.T) {
 	n.fail(0, first)
 	svc := n.State().Service(statustest.API + ".")
 	for len(n.journal.entries) < maxOpen {
-		if _, atLeast := n.journal.Tally(statustest.Start, n.now()).Of(svc); atLeast {
+		if _, atLeast := n.journal.Tally(statustest.Start, n.now()).Of(svc.Name); atLeast {
 			t.Fatalf("%d ongoing incidents leave room for more", len(n.journal.entries))
 		}
 		n.journal.entries = append(n.journal.entries, new(*n.journal.entries[0]))
 		n.journal.trim(n.now())
 	}
-	if _, atLeast := n.journal.Tally(statustest.Start, n.now()).Of(svc); !atLeast {
+	if _, atLeast := n.journal.Tally(statustest.Start, n.now()).Of(svc.Name); !atLeast {
 		t.Error("the count claims to be complete")
 	}
 }
 
 func TestReportListsEachServiceOnce(t *testing.T) {
-	for services, rest := range map[int]string{3: "!separately", 60: "Not recorded separately: "} {
+	for services, rest := range map[int]string{3: "!more", 60: "-o json` lists all"} {
 		n := sharedHost(t, services)
 		n.fail(0, first)
-		x := n.journal.List(nil, n.now())[0]
+		x := n.journal.List(Query{}, n.now())[0]
 		_, list, _ := strings.Cut(x.Text(), "Services:")
 		list, _, _ = strings.Cut(list, "\n\n")
-		for _, name := range append(x.Services, wiki) {
+		for _, name := range []string{www, wiki} {
 			if strings.Count(list, name) != 1 {
 				t.Errorf("want %s once in:%s", name, list)
 			}
@@ -100,5 +92,8 @@ func TestReportListsEachServiceOnce(t *testing.T) {
 			t.Errorf("the groups have %d services, want %d", total, services+2)
 		}
 		statustest.Mentions(t, list, rest)
+		if all := n.journal.List(Query{ID: x.ID}, n.now())[0].Impacts; len(all) != total || all[0].Service != wiki {
+			t.Errorf("the incident has %d impacts, first that on %s", len(all), all[0].Service)
+		}
 	}
 }

@@ -100,6 +100,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Traffic:      n.trafficOfNodes,
 		Locations:    n.geoIP.Locations,
 		Probes:       n.probes,
+		FirstFailure: n.prober.FirstFailure,
 		ProbeOnce:    func(ctx context.Context, t rota.Target) status.Probe { return build.APIProbe(n.prober.Once(ctx, t)) },
 		Replay:       n.replay,
 		History:      api.StoredHistory{Store: n.history.Store},
@@ -223,7 +224,7 @@ func (n *Node) probes(id rota.TargetID) (status.TargetProbes, bool) {
 	if !ok {
 		return status.TargetProbes{}, false
 	}
-	out := status.TargetProbes{Streak: last.Streak, FirstFailure: last.FirstFailure(), Recent: make([]status.Probe, 0, len(last.Traces))}
+	out := status.TargetProbes{Streak: last.Streak, Recent: make([]status.Probe, 0, len(last.Traces))}
 	out.Unexamined = n.prober.Evidence(id).Unexamined
 	for _, t := range last.Traces {
 		out.Recent = append(out.Recent, build.APIProbe(t))

@@ -184,8 +184,8 @@ func (k *failoverKeeper) serve(ctx context.Context, _ link.Identity, q failoverR
 	return k.answer(ctx, q)
 }
 
-// maxCopyBytes leaves room in a reply for the counts.
-const maxCopyBytes = membership.MaxPeerAnswer / 2
+// maxCopyBytes leaves room for the counts in the 1 MiB that every release accepts as a reply.
+const maxCopyBytes = 512 << 10
 
 // replyWith returns a reply that fits into an answer to another node. A report that is too large loses names first, and
 // then its last entries. The counts stay, so the other node knows that its list is incomplete.

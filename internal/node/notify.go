@@ -98,7 +98,7 @@ func (n *notifications) view() notify.View {
 }
 
 func (n *notifications) incidentOf(service string, from, until time.Time) string {
-	return n.incidents.IDOf(n.committed().Service(rota.Name(service+".")), from, until)
+	return n.incidents.IDOf(rota.Name(service+"."), from, until)
 }
 
 func (n *notifications) commands() status.Commands {

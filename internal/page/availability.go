@@ -1,15 +1,14 @@
 package page
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // availability compares a name with its endpoints. The difference is what the failover has achieved.
@@ -27,7 +26,7 @@ type availabilityRow struct {
 }
 
 // availabilityPeriods names api.AvailabilityPeriods.
-var availabilityPeriods = []option{{"24h", "24 h"}, {"7d", "7 days"}, {"90d", "90 days"}}
+var availabilityPeriods = []option{{"24h", "24 h"}, {"7d", "7 days"}, {"90d", "90 days"}, {"400d", "400 days"}}
 
 // newAvailability takes what the history has for api.AvailabilityPeriods.
 func newAvailability(st *state.State, name rota.Name, all []api.Availability, members []status.EndpointView) availability {
@@ -69,7 +68,15 @@ func dayCaption(u api.Uptime) string {
 	return "this name, past 24 h"
 }
 
-// days shows on which days a service had no endpoint that was up. It begins with the first recorded day.
+func unavailableText(u api.Uptime) string {
+	if u.Inexact {
+		return "about " + lengthText(u.Unavailable)
+	}
+	return lengthText(u.Unavailable)
+}
+
+// days shows on which days a service had no endpoint that was up. It begins with the first recorded day. It gives no
+// length, because an outage has only one, which is in the table.
 type days struct {
 	States  []string
 	Picture bars
@@ -78,7 +85,7 @@ type days struct {
 
 func newDays(list []api.Day) days {
 	var d days
-	var down, known time.Duration
+	downDays, knownDays := 0, 0
 	for _, x := range list {
 		state := "up"
 		switch missing := x.Known - x.Up; {
@@ -90,15 +97,16 @@ func newDays(list []api.Day) days {
 			state = "degraded"
 		}
 		d.States = append(d.States, state)
-		down, known = down+x.Known-x.Up, known+x.Known
+		downDays += rota.OneIf(x.Up < x.Known)
+		knownDays += rota.OneIf(x.Known > 0)
 	}
-	if known == 0 {
+	if knownDays == 0 {
 		return days{}
 	}
 	d.States = d.States[slices.IndexFunc(d.States, func(state string) bool { return state != "" }):]
 	d.Picture = joinedBars(d.States, 1, day, func(int, int) string { return "" })
-	if d.Text = "At least one endpoint was up for the whole recorded time."; down > 0 {
-		d.Text = fmt.Sprintf("All endpoints were down for %s.", lengthText(down))
+	if d.Text = "At least one endpoint was up for the whole recorded time."; downDays > 0 {
+		d.Text = "All endpoints were down at some time on " + humanize.Count(downDays, "day") + "."
 	}
 	return d
 }

@@ -34,7 +34,7 @@ func (s *Site) badge(w http.ResponseWriter, r *http.Request) {
 func (s *Site) availabilityBadge(service, period string) (word, color string, status int) {
 	i := slices.IndexFunc(availabilityPeriods, func(o option) bool { return o.value == period })
 	if i < 0 {
-		return "use availability=24h, 7d or 90d", iconColors["unknown"], http.StatusUnprocessableEntity
+		return "use availability=24h, 7d, 90d or 400d", iconColors["unknown"], http.StatusUnprocessableEntity
 	}
 	u := s.history.Availability(rota.Name(service+"."), false, api.AvailabilityPeriods[i])[0].Periods[0]
 	l := lookDown

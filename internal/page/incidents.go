@@ -10,9 +10,11 @@ import (
 )
 
 const (
-	incidentsBeside = 3 // on the overview, and on the page of a service
-	impactsBeside   = 3 // of each incident on the overview, the worst first
-	incidentsOnPage = 5 // before the events; the others are behind a link
+	incidentsBeside = 3   // on the overview, and on the page of a service
+	impactsBeside   = 3   // of each incident on the overview, the worst first
+	incidentsOnPage = 5   // before the events; the others are behind a link
+	impactsOnPage   = 100 // on the page of an incident; likewise
+	namesOfIncident = 20  // of each group on that page
 )
 
 // incidents returns the first incidents of a service, or of all.
@@ -33,7 +35,14 @@ func (s *Site) incident(w http.ResponseWriter, r *http.Request) {
 	}
 	f, x := s.frame(r, "/events"), &list.Items[0]
 	f.Title = x.Title
-	s.render(w, r, f, incidentPage(f, x))
+	s.render(w, r, f, incidentPage(f, x, r.FormValue("names") == "all"))
+}
+
+func shownImpacts(x *incident.Incident, all bool) []incident.ServiceImpact {
+	if all {
+		return x.Impacts
+	}
+	return x.Impacts[:min(len(x.Impacts), impactsOnPage)]
 }
 
 // incidentPath keeps the service for which an incident is shown, so that a link leads to the same impact.

@@ -17,7 +17,7 @@ func TestIncidentsOnPages(t *testing.T) {
 	src, h := siteWith(t, 2, func(o *api.Options) { o.Incidents = &journal })
 	sources := status.Sources{State: src.State, Now: func() time.Time { return start }}
 	journal.Observe(sources.View())
-	link := "incidents/" + journal.List(src.State().Service("s00000.example.org."), start)[0].ID
+	link := "incidents/" + journal.List(incident.Query{Service: "s00000.example.org."}, start)[0].ID
 	for path, texts := range map[string][]string{
 		"":                                   {link, "Ongoing"},
 		"services/s00000.example.org":        {link + "?service=s00000.example.org"},

@@ -296,6 +296,8 @@ type entryState struct {
 	// When the target was last seen. Guarded by the prober's mu.
 	lastUp int64 // last success or draining; 0: none
 
+	firstFailure coarseOffset // see Prober.FirstFailure; 0: none. Guarded by the prober's mu.
+
 	place uint32 // in the targetList; the entry of a removed target has none
 
 	failures  uint16      // of the streak
@@ -335,6 +337,7 @@ func (e *entry) reset(t rota.Target, plan *checkPlan) {
 	}
 	e.lastConclusive, e.lastObserved, e.failures, e.successes, e.status = 0, 0, 0, 0, rota.Unknown
 	e.lastUp, e.visibility, e.took, e.timedOut = 0, neverSeen, 0, false
+	e.firstFailure = 0
 	e.early = true
 	e.sharedFailure, e.missingFailures = false, 0
 	e.page = pageState{}

@@ -273,21 +273,6 @@ func (p *Prober) lastStreak(i int) (rota.Streak, bool) {
 	return streak, e.lastObserved != 0
 }
 
-// FirstFailure returns the start of the probe with which the present failures began, after the target was up. It is zero if no trace shows that.
-func (l LastProbes) FirstFailure() (at time.Time) {
-	wasUp := false
-	for i := range l.Traces {
-		switch t := &l.Traces[i]; {
-		case t.Streak.Failures == 0:
-			at, wasUp = time.Time{}, t.Streak.Status == rota.Up
-		case t.Observation.Status != rota.Down, t.Streak.Failures > 1:
-		case t.Streak.Status == rota.Up, wasUp && t.Streak.Since.Equal(t.Observation.At): // with fall: 1 it is down at once
-			at = t.Started
-		}
-	}
-	return at
-}
-
 // A target is unstable if it stays up although unstableFailures probes have failed within unstableIntervals of its check.
 const (
 	unstableFailures  = 5

@@ -53,6 +53,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 			is = s.observeOwn(e, was, t, timing)
 		}
 		e.setStreak(c, is)
+		e.noteFirstFailure(was, is, c.offset(t.Started))
 		t.Streak = is
 		s.timesOutdated = s.measured.observe(e.id(), t.loads) || s.timesOutdated
 		s.observeEvidence(e, t, was.Last.Status)

@@ -166,6 +166,7 @@ func (s *scheduler) observeClosedPort(e *entry, t *Trace, was rota.Streak) {
 	}
 	allowance := s.p.allowances.byKey[key.allowance()]
 	port.Add(failed, &allowance)
+	e.backdateFirstFailure(port)
 	s.p.setAllowance(key.allowance(), allowance)
 	if port.settled && was.Status == rota.Down {
 		return
@@ -246,7 +247,7 @@ func (s *scheduler) shareFailures(port *closedPort, places []int) (waiting []int
 			continue
 		}
 		if proof := port.ProofFor(s.list.plan(i).check.Timing); proof != nil {
-			s.failByProof(s.list.needEntry(i), proof, port.Repeated())
+			s.failByProof(s.list.needEntry(i), proof, port)
 		} else {
 			waiting = append(waiting, i)
 		}
@@ -256,7 +257,8 @@ func (s *scheduler) shareFailures(port *closedPort, places []int) (waiting []int
 
 // failByProof marks a target down without a probe of its own. If the port fails repeatedly, the vote is not marked as
 // a shared failure, so that the hold of the endpoint grows.
-func (s *scheduler) failByProof(e *entry, proof *patience.FailedConnects, repeated bool) {
+func (s *scheduler) failByProof(e *entry, proof *patience.FailedConnects, port *closedPort) {
+	repeated := port.Repeated()
 	c := timeBase{s.base, time.Now()}
 	failure := rota.Observation{Status: rota.Down, Class: proof.Class, Cause: proof.Cause, Reason: proof.Reason, Sure: true, At: c.now}
 	if !repeated {
@@ -265,6 +267,8 @@ func (s *scheduler) failByProof(e *entry, proof *patience.FailedConnects, repeat
 	was := e.streak(c)
 	is := was.Observe(failure, e.plan.check.Timing)
 	e.setStreak(c, is)
+	e.noteFirstFailure(was, is, c.offset(c.now))
+	e.backdateFirstFailure(port)
 	s.p.evidenceChanges.Add(1)
 	e.page = e.page.afterPort80(rota.Down)
 	e.sharedFailure = was.Failures == 0

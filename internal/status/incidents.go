@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
@@ -40,7 +41,7 @@ type Faults []*Fault
 // FaultsByCause groups all faults as Finding.Incident does. Of very many services it examines a sample, which has the watched ones.
 func (v *View) FaultsByCause(watched map[rota.Name]bool) (out []Faults) {
 	in := v.situation()
-	in.sample = &sample{watched: watched, siteMayWork: map[string]bool{}}
+	in.sample = newSample(watched)
 	for _, symptoms := range in.byCause(immutable.Filter(in.problems(in.sampledClasses()), in.isFault)) {
 		var all Faults
 		for _, s := range symptoms {
@@ -78,7 +79,7 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 		add := func(e *rota.Endpoint, d rota.Verdict, since time.Time) {
 			out = append(out, &Fault{
 				Key: cmp.Or(string(d.Target), e.Address.String()), Endpoint: rota.EndpointID{Service: t.Name, Address: e.Address}, Since: since, Level: s.Level,
-				Out: !t.serves(e), Services: 1 + len(t.others) + t.unlisted, in: in, finding: s.Finding, trouble: t, endpoint: e, verdict: d,
+				Out: !t.serves(e), Services: 1 + len(t.others) + len(t.unlisted), in: in, finding: s.Finding, trouble: t, endpoint: e, verdict: d,
 			})
 		}
 		for _, e := range t.failing {
@@ -163,7 +164,7 @@ func (all Faults) Describe() (title, cause string) {
 	if monitors := failedMonitors(seen); monitors != nil {
 		title = "T" + monitorsText(monitors)[1:] + " of " + title
 	}
-	if (in.sample.folded || in.sample.skipped) && len(seen) > maxNamed { // their number is not known
+	if (in.sample.folded || len(in.sample.skipped) > 0) && len(seen) > maxNamed { // their number is not known
 		title, seen, cause = strings.Join(addresses[:maxNamed], ", ")+" and more", seen[:maxNamed], "For example, "
 	}
 	if sites := all.LostSites(); sites != nil && !slices.ContainsFunc(sites, in.siteMayWork) {
@@ -224,55 +225,6 @@ func (in *situation) isAllDown(site string) bool {
 		}
 	}
 	return true
-}
-
-// Services returns some names of the services, sorted, and how many there are. atLeast means that not all could be examined.
-func (all Faults) Services() (names []string, count int, atLeast bool) {
-	classes, findings := map[*serviceTrouble]bool{}, map[*Finding]bool{}
-	var inZones []zoneServices
-	for _, f := range all {
-		atLeast = f.in.sample.skipped
-		switch t := f.trouble; {
-		case f.Undone != nil:
-			names = append(names, f.Undone.Service)
-		case t == nil && f.finding.ZonesFail():
-			inZones = append(inZones, f.in.servicesInFailingZones(f.finding))
-		case t == nil && !findings[f.finding]:
-			findings[f.finding], names = true, append(names, f.finding.Named()...)
-		case t != nil && !classes[t]:
-			classes[t], names, count = true, append(names, t.Name.Short()), count+t.unlisted
-			for _, m := range t.others {
-				names = append(names, m.name.Short())
-			}
-		}
-	}
-	unlisted := 0
-	for _, z := range inZones { // each name server of a zone has a fault, with the same services
-		names, unlisted = append(names, z.first...), max(unlisted, z.unlisted)
-	}
-	slices.Sort(names)
-	names = slices.Compact(names)
-	return names, count + unlisted + len(names), atLeast
-}
-
-// zoneServices are the services that do not resolve because of one problem.
-type zoneServices struct {
-	first    []string
-	unlisted int
-}
-
-func (in *situation) servicesInFailingZones(f *Finding) zoneServices {
-	if f.inZones == nil {
-		f.inZones = new(zoneServices)
-		for n := range in.servicesAffectedBy(&f.Problem) {
-			if len(f.inZones.first) < 2*sampledNames { // as many as an incident follows separately
-				f.inZones.first = append(f.inZones.first, n.Short())
-			} else {
-				f.inZones.unlisted++
-			}
-		}
-	}
-	return *f.inZones
 }
 
 // Harm says why clients fail because of this fault, or is empty.
@@ -345,15 +297,17 @@ func (all Faults) Answers(services []string) map[string]string {
 	return out
 }
 
-// TTL returns for how long resolvers may keep an answer with the endpoint.
-func (f *Fault) TTL() time.Duration { return f.in.view.cachedFor(f.trouble.Service, f.trouble.others) }
+// Caching returns for how long resolvers may keep an answer with the endpoint.
+func (f *Fault) Caching() readiness.Delay {
+	return f.in.view.caching(f.trouble.Service, f.trouble.others)
+}
 
 // FirstFailedProbe returns when this node first saw the endpoint fail after it was up, or zero.
 func (f *Fault) FirstFailedProbe() time.Time {
 	if f.verdict.Status == rota.Down && f.Since.After(f.verdict.Since) { // no client got it at that time
 		return time.Time{}
 	}
-	return f.in.view.firstFailure(f.verdict.Target, f.Since)
+	return f.in.view.firstFailure(f.verdict, f.Since)
 }
 
 // FirstFailedProbe is Fault.FirstFailedProbe for an endpoint that was down at a time.
@@ -361,15 +315,8 @@ func (v *View) FirstFailedProbe(id rota.EndpointID, down time.Time) time.Time {
 	for _, e := range cmp.Or(v.State.Service(id.Service), &rota.Service{}).Endpoints {
 		if e.Address == id.Address {
 			d, _, _ := v.State.DecidingVerdict(id.Service, &e)
-			return v.firstFailure(d.Target, down)
+			return v.firstFailure(d, down)
 		}
-	}
-	return time.Time{}
-}
-
-func (v *View) firstFailure(id rota.TargetID, down time.Time) time.Time {
-	if p, _ := v.probes(id); !p.FirstFailure.After(down) {
-		return p.FirstFailure
 	}
 	return time.Time{}
 }
@@ -548,9 +495,9 @@ func (all Faults) FailedShift() *FailedShift {
 // firstFailureOfAnyCheck is View.FirstFailedProbe for all checks of an endpoint that are down, also those that only observe.
 func (v *View) firstFailureOfAnyCheck(e *rota.Endpoint, down time.Time) (first time.Time) {
 	for _, u := range v.State.Health().BestChecks(e) {
-		id := e.Target(u).ID
-		at := v.firstFailure(id, down)
-		if v.State.Verdict(id).Status == rota.Down && !at.IsZero() && (first.IsZero() || at.Before(first)) {
+		verdict := v.State.Verdict(e.Target(u).ID)
+		at := v.firstFailure(verdict, down)
+		if verdict.Status == rota.Down && !at.IsZero() && (first.IsZero() || at.Before(first)) {
 			first = at
 		}
 	}
@@ -570,84 +517,6 @@ func (v *View) removalFromAll(svc *rota.Service, address netip.Addr, left time.T
 			return witness.Removal{}
 		}
 		out.Visible, out.Unseen = rota.Later(r.Visible, out.Visible), append(out.Unseen, r.Unseen...)
-	}
-	return out
-}
-
-// A node looks for faults all the time, also if nobody asks. To examine 100,000 services with different addresses would take more memory than the state.
-const (
-	sampledClasses = 200 // after so many, services count as similar although their addresses differ
-	maxSampled     = 500 // services that are like no other
-	sampledNames   = 20  // of each class
-)
-
-// sample limits the services that are examined. Its methods accept nil, which is no limit.
-type sample struct {
-	watched map[rota.Name]bool // each is examined
-	singles int
-	newest  map[*serviceClass]rota.Name // of the others of a class, the one that failed last
-	folded  bool                        // a class has services with different addresses
-	skipped bool                        // services are in no class
-
-	siteMayWork map[string]bool // results of situation.siteMayWork
-}
-
-func (s *sample) watches(n rota.Name) bool { return s != nil && s.watched[n] }
-
-// takesSingle reports whether a service that is like no other is examined. Many harmless ones, such as those of a drained host, take no room.
-func (s *sample) takesSingle(in *situation, n rota.Name) bool {
-	switch {
-	case s == nil || s.watched[n]:
-		return true
-	case s.singles >= maxSampled:
-		s.skipped = true
-		return false
-	case s.singles >= sampledClasses:
-		if !in.state.WarmedUp(n) || !slices.ContainsFunc(in.ownProblems(classOf(in.state.Service(n))), in.isFault) {
-			return false
-		}
-	}
-	s.singles++
-	return true
-}
-
-// fold returns a time that takes the place of the addresses in the key of a class, or false if there is room for more classes. Classes that follow each
-// other are within sameMoment.
-func (s *sample) fold(classes int, since time.Time) (moment int64, ok bool) {
-	if s == nil || classes < sampledClasses {
-		return 0, false
-	}
-	s.folded = true
-	return since.Truncate(sameMoment / 2).Unix(), true
-}
-
-// add adds a further service to a class.
-func (s *sample) add(c *serviceClass, u *state.UnusualService) {
-	if s != nil && u.Since.After(c.othersSince) {
-		s.newest[c] = u.Name
-	}
-	if c.othersSince = rota.Later(u.Since, c.othersSince); s != nil && len(c.others) >= sampledNames {
-		c.unlisted++
-	} else {
-		c.others = append(c.others, member{u.Name, u.Position})
-	}
-}
-
-// sampledClasses is classes with a sample. The last failure in a class is examined too, because it says when the failover was complete.
-func (in *situation) sampledClasses() []*serviceClass {
-	in.sample.newest = map[*serviceClass]rota.Name{}
-	out := in.classes()
-	for _, c := range out {
-		n, ok := in.sample.newest[c]
-		if !ok {
-			continue
-		}
-		if i := slices.IndexFunc(c.others, func(m member) bool { return m.name == n }); i >= 0 {
-			c.others = slices.Delete(c.others, i, i+1)
-		} else {
-			c.unlisted--
-		}
-		out = append(out, &serviceClass{Service: in.state.Service(n)})
 	}
 	return out
 }

@@ -201,7 +201,6 @@ type Finding struct {
 	group      *troubleGroup     // nil: it is not about the endpoints of services
 	shift      *rota.ClientShift // nil: it is not about the end of a shift
 	undone     []UndoneOutage    // by another writer
-	inZones    *zoneServices     // with ZonesFail; nil: not needed yet
 	server     string            // the name server at fault; may be empty
 	writeError string            // why a publisher fails, as the heading of an incident
 	inDNS      bool              // another DNS keeps a dead address that rota does not want there

@@ -170,6 +170,11 @@ func isPendingForUnlistedNames(e readiness.Entry) bool { return e.Pending && e.C
 
 // cachedFor returns for how long resolvers may keep the answer that a service, or others like it, have now.
 func (v *View) cachedFor(svc *rota.Service, others []member) time.Duration {
+	return v.caching(svc, others).Total()
+}
+
+// caching returns the parts of cachedFor.
+func (v *View) caching(svc *rota.Service, others []member) readiness.Delay {
 	var old readiness.OldTTLs
 	if v.sources.OldTTLs != nil {
 		old = v.sources.OldTTLs()
@@ -178,7 +183,7 @@ func (v *View) cachedFor(svc *rota.Service, others []member) time.Duration {
 	for _, m := range others {
 		left = max(left, old.Longest(m.name, svc.Publish, v.Now).Left(v.Now))
 	}
-	return readiness.Delay{TTL: v.answerTTL(svc), OldTTLLeft: left}.Total()
+	return readiness.Delay{TTL: v.answerTTL(svc), OldTTLLeft: left}
 }
 
 // NotReadyNames returns the services that the report lists as not ready, sorted. NotReady also counts the others.

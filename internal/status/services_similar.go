@@ -18,10 +18,10 @@ import (
 // serviceClass is a group of services that may have a problem: the same one, because of the same addresses. Service is its first member.
 type serviceClass struct {
 	*rota.Service
-	others      []member  // sorted, and all after the first one
-	unlisted    int       // further others, of a sample
-	othersSince time.Time // of the newest verdict on a failing endpoint of the others
-	pattern     pattern   // the zero value: it is like no other service
+	others      []member    // sorted, and all after the first one
+	unlisted    []rota.Name // further others, of a sample
+	othersSince time.Time   // of the newest verdict on a failing endpoint of the others
+	pattern     pattern     // the zero value: it is like no other service
 }
 
 // member is a service with its position in the ServiceList, by which many are sorted and found faster than by name.
@@ -45,9 +45,9 @@ type pattern struct {
 
 func classOf(svc *rota.Service) []*serviceClass { return []*serviceClass{{Service: svc}} }
 
-// split returns a class for each service.
+// split returns a class for each service, except that the first service still stands for the unlisted ones.
 func (c *serviceClass) split(st *state.State) []*serviceClass {
-	out := classOf(c.Service)
+	out := []*serviceClass{{Service: c.Service, unlisted: c.unlisted}}
 	for _, m := range c.others {
 		out = append(out, &serviceClass{Service: st.Service(m.name)})
 	}
@@ -69,7 +69,7 @@ func (in *situation) classes() []*serviceClass {
 	type key struct {
 		pattern
 		failures string
-		moment   int64 // see sample.fold
+		sampleKey
 	}
 	var out []*serviceClass
 	var inDNS []byte
@@ -78,7 +78,7 @@ func (in *situation) classes() []*serviceClass {
 	for u := range in.state.UnusualServices() {
 		onlyOwn := len(u.Publish) == 1 && u.Publish[0] == rota.Embedded
 		if u.Pattern == 0 || in.sample.watches(u.Name) || disputed[u.Name] || in.shared().named[u.Name.Short()] || in.faults.isStale(u.Name) || differ && (!onlyOwn || v.nodeFreeze != nil) {
-			if in.sample.takesSingle(in, u.Name) {
+			if in.sample.takesSingle(in, u.Name, u.Down) {
 				out = append(out, &serviceClass{Service: in.state.Service(u.Name)})
 			}
 			delete(disputed, u.Name)
@@ -86,21 +86,19 @@ func (in *situation) classes() []*serviceClass {
 		}
 		inDNS = v.appendInDNS(inDNS[:0], u)
 		p := pattern{u.Pattern, in.shared().closestZone(u.Name), string(inDNS)}
-		c, failures, moment := byKey[key{p, string(u.Failures), 0}], u.Failures, int64(0)
-		if c == nil {
-			if at, ok := in.sample.fold(len(byKey), u.Since); ok {
-				c, failures, moment = byKey[key{p, "", at}], nil, at
-			}
+		k := key{p, string(u.Failures), in.sample.keyOf(u)}
+		if byKey[k] == nil && in.sample.folds(len(byKey), u) {
+			k.failures, k.folded = "", true
 		}
-		if c != nil {
+		if c := byKey[k]; c != nil {
 			in.sample.add(c, u)
 			continue
 		}
-		c = &serviceClass{Service: in.state.Service(u.Name), pattern: p}
-		out, byKey[key{p, string(failures), moment}] = append(out, c), c
+		c := &serviceClass{Service: in.state.Service(u.Name), pattern: p}
+		out, byKey[k] = append(out, c), c
 	}
 	for svc := range ServicesAmong(in.state, disputed) {
-		if in.sample.takesSingle(in, svc.Name) {
+		if in.sample.takesSingle(in, svc.Name, nil) {
 			out = append(out, &serviceClass{Service: svc})
 		}
 	}

@@ -48,14 +48,15 @@ type Sources struct {
 	Reports func() []*rota.Report   // on the leader, the newest report of each vantage; else only this node's own
 	Cluster func() ClusterStatus
 
-	Publishers func() []PublisherStatus // sorted by name
-	NameServer func() NameServer
-	Proof      func() Proof
-	Agreement  func(rota.Name) witness.Agreement
-	LastSeen   func(publisher string, name rota.Name) []witness.LastAnswer
-	Removal    func(publisher string, key rota.Key, data string) witness.Removal
-	Unstable   func() map[rota.TargetID]int // targets that are up, and of which this node has seen many probes fail lately
-	Probes     func(rota.TargetID) (TargetProbes, bool)
+	Publishers   func() []PublisherStatus // sorted by name
+	NameServer   func() NameServer
+	Proof        func() Proof
+	Agreement    func(rota.Name) witness.Agreement
+	LastSeen     func(publisher string, name rota.Name) []witness.LastAnswer
+	Removal      func(publisher string, key rota.Key, data string) witness.Removal
+	Unstable     func() map[rota.TargetID]int // targets that are up, and of which this node has seen many probes fail lately
+	Probes       func(rota.TargetID) (TargetProbes, bool)
+	FirstFailure func(rota.TargetID) time.Time // as probe.Prober.FirstFailure
 
 	// Cuts returns what a publisher of this node's file leaves out at a name, also if the publisher does not run here.
 	Cuts func(st *state.State, name rota.Name, publisher string) []Cut

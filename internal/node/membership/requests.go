@@ -53,8 +53,8 @@ const (
 	RegisterPath   = "/v1/register" // POST an api.RegisterRequest: the host of an agent
 )
 
-// MaxPeerAnswer limits the size of an answer, in bytes.
-const MaxPeerAnswer = 1 << 20
+// MaxPeerAnswer limits the size of an answer, in bytes. The largest answer is an incident of 100,000 services.
+const MaxPeerAnswer = 4 << 20
 
 // A RequestError is the answer to a request that failed. Its kind tells which error it was, see errorKinds.
 type RequestError struct {

@@ -12,17 +12,12 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/patience"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
-
-// longestDetection limits how long before its verdict a failure can have begun. A vantage may have voted against an
-// endpoint for days while the others reached it.
-const longestDetection = time.Minute
 
 // servedAnswers is what this node knows at one moment of the records that clients get. These can differ from the
 // records that rota has chosen, for example while a name server refuses updates.
@@ -223,7 +218,7 @@ func (s servedAnswers) answer(svc *rota.Service, looked time.Time) history.Answe
 	}
 	out.Unread = out.Assumed && len(shares) == 0
 	for i := range svc.Endpoints {
-		e, since := pastHealth(st, sel, &svc.Endpoints[i])
+		e, since := pastHealth(s.view, sel, &svc.Endpoints[i])
 		out.Endpoints = append(out.Endpoints, e)
 		out.At = rota.Later(out.At, since)
 	}
@@ -282,40 +277,20 @@ func (r recordShares) divide(svc *rota.Service, out *history.Answer) {
 
 // pastHealth returns whether an endpoint works, and since when its verdict says so. An endpoint with tied votes counts
 // as down only if rota has moved its clients away for that reason.
-func pastHealth(st *state.State, sel *selection.Selection, e *rota.Endpoint) (out history.Answered, since time.Time) {
+func pastHealth(v *status.View, sel *selection.Selection, e *rota.Endpoint) (out history.Answered, since time.Time) {
 	out.Address = e.Address
-	verdict := st.PresentVerdict(sel.Service, e)
+	verdict := v.State.PresentVerdict(sel.Service, e)
 	candidate := sel.Candidate(e.Address)
 	switch {
 	case verdict.Status == rota.Unknown:
 	case verdict.Status == rota.Down:
 		out.Health = history.Down
-		out.Failed = firstFailedProbe(st, verdict, verdict.Since)
+		out.Failed, _ = v.FailureBegan(verdict, verdict.Since)
 	case candidate != nil && candidate.Cause == selection.CauseDisputed:
 		out.Health = history.Down
-		out.Failed = firstFailedProbe(st, verdict, sel.At)
+		out.Failed, _ = v.FailureBegan(verdict, sel.At)
 	case !verdict.Disputed:
 		out.Health = history.Up
 	}
 	return out, verdict.Since
-}
-
-// firstFailedProbe calculates when the vantage whose vote decided a failure sent its first failed probe. Reports do not
-// have that time.
-func firstFailedProbe(st *state.State, verdict rota.Verdict, decided time.Time) time.Time {
-	var last rota.Vote
-	for _, vote := range verdict.Votes {
-		if vote.Status == rota.Down && vote.Since.After(last.Since) {
-			last = vote
-		}
-	}
-	target, known := st.Target(verdict.Target)
-	if !known || last.Since.IsZero() {
-		return decided
-	}
-	probing := patience.Confirmation(target.Check.Timing)
-	if last.Class == rota.ClassTimeout {
-		probing = time.Duration(target.Check.Fall-1)*target.Check.FastInterval + target.Check.Timeout
-	}
-	return rota.Later(last.Since, decided.Add(-longestDetection)).Add(-probing)
 }

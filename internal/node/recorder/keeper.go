@@ -88,6 +88,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 	var recorder sync.WaitGroup
 	recorder.Go(func() { k.record(ctx) })
+	recorder.Go(func() { k.touch(ctx) })
 	saved, at, took, failed := k.Edition(), time.Now(), time.Duration(0), false
 	for ended := false; !ended; {
 		if ended = clock.Pause(ctx, historySaveEvery, nil) != nil; ended {
@@ -110,6 +111,15 @@ func (k *Keeper) Run(ctx context.Context) error {
 		failed = err != nil
 	}
 	return nil
+}
+
+// touch lets the store notice a hang of this process. record cannot do that, because it rests for up to a minute while
+// many answers change.
+func (k *Keeper) touch(ctx context.Context) {
+	k.Touch()
+	for clock.Pause(ctx, clock.Aligned(history.TouchEvery), nil) == nil {
+		k.Touch()
+	}
 }
 
 // record records until ctx ends.

@@ -17,13 +17,15 @@ type UnusualService struct {
 	Name     rota.Name
 	Position int // in the ServiceList
 	Publish  []string
+	TTL      uint32
+	Down     []netip.Addr // the addresses that are down
 
 	// Services with the same Pattern differ only in names, addresses, labels, weights, times and what their checks ask. 0: it is like no other, and the
 	// fields below are not set.
 	Pattern  int
-	Failures []byte       // equal for those of them in which the same addresses are down for the same reasons
-	Down     []netip.Addr // these addresses
-	Since    time.Time    // of the newest of their verdicts
+	Failures []byte     // equal for those of them in which the same addresses are down for the same reasons
+	Class    rota.Class // of the last of these reasons
+	Since    time.Time  // of the newest of their verdicts
 }
 
 // UnusualServices yields the unusual services, sorted. The others have only verdicts that are up, and no override, trial or expect_up. It copies no
@@ -42,7 +44,10 @@ func (s *State) UnusualServices() iter.Seq[*UnusualService] {
 			if !isSpecial && outline.AllUp && !(p.kind.observes && find.anyDown(p)) {
 				continue
 			}
-			out = UnusualService{Name: p.name, Position: position, Publish: v.Publish, Failures: out.Failures[:0], Down: out.Down[:0]}
+			out = UnusualService{
+				Name: p.name, Position: position, Publish: v.Publish, TTL: v.TTL,
+				Failures: out.Failures[:0], Down: sel.AppendDown(out.Down[:0]),
+			}
 			if !isSpecial && outline.ByVerdicts && p.whole == nil && !v.Policy.Failback.TakesPerson() {
 				out.Pattern = find.pattern(p, sel, &out)
 			}
@@ -114,7 +119,6 @@ func (f *patternFinder) anyDown(p *packedService) (down bool) {
 // pattern returns the pattern of a service, and sets its failures in out.
 func (f *patternFinder) pattern(p *packedService, sel selection.Packed, out *UnusualService) int {
 	v := &p.kind.like
-	out.Down = sel.AppendDown(out.Down)
 	b := f.outlines.AppendPlaces(binary.AppendUvarint(f.text[:0], uint64(f.outlines.Of(sel).ID)), sel)
 	for _, name := range v.Publish {
 		b = append(append(b, 0), name...)
@@ -161,6 +165,9 @@ func (u *UnusualService) addFailure(a, monitor netip.Addr, d *rota.Verdict) {
 	for i := range d.Votes {
 		if v := &d.Votes[i]; v.Status != rota.Up {
 			u.Failures = append(append(append(u.Failures, byte(v.Status)), v.Reason...), 0)
+		}
+		if v := &d.Votes[i]; v.Status == rota.Down {
+			u.Class = v.Class
 		}
 	}
 }
