@@ -15,6 +15,7 @@ const (
 	maxNames    = 20
 	maxEpisodes = 4
 	maxNotes    = 20
+	maxReason   = 300 // bytes, after which a row takes no further cause
 )
 
 // entry is an incident as it is stored and sent to other nodes. Other releases read its JSON.
@@ -72,10 +73,7 @@ func (e *entry) previousEnd() time.Time {
 	return e.Episodes[len(e.Episodes)-2].Ended
 }
 
-// takesFaultsAt reports whether a fault that returns at this time is still this incident.
-func (e *entry) takesFaultsAt(t time.Time) bool {
-	return e.isOpen() || t.Sub(e.last().Ended) < returnsWithin
-}
+func (e *entry) takesFaultsAt(t time.Time) bool { return e.last().takesFaultsAt(t) }
 
 func (e *entry) has(key string) bool {
 	return slices.ContainsFunc(e.Members, func(m member) bool { return m.Key == key })
@@ -132,9 +130,7 @@ func withoutMiddle[T any](all []T, most int) []T {
 	return slices.Delete(all, most/2, len(all)-most/2)
 }
 
-func (e *entry) concerns(n rota.Name) bool {
-	return e.Rows.of(n.Short()) != nil || slices.Contains(e.Services, n.Short())
-}
+func (e *entry) concerns(n rota.Name) bool { return e.hits(n.Short(), time.Time{}, time.Time{}) }
 
 // isSame reports whether two nodes have recorded the same incident.
 func (e *entry) isSame(o *entry) bool {

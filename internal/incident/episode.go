@@ -80,6 +80,11 @@ func (h *outagePeriod) note(now time.Time, text string) {
 
 func (p *episode) began() time.Time { return earlier(p.FirstProbe, p.Down) }
 
+// takesFaultsAt reports whether a fault that returns at this time is still the same incident.
+func (p *episode) takesFaultsAt(t time.Time) bool {
+	return p.Ended.IsZero() || t.Sub(p.Ended) < returnsWithin
+}
+
 // follow counts an episode as one after another.
 func (p *episode) follow(before *episode) {
 	if p.Number <= before.Number+1 {

@@ -13,15 +13,9 @@ func (j *Journal) IDOf(name rota.Name, from, until time.Time) (id string) {
 	defer j.mu.Unlock()
 	var latest time.Time
 	for _, e := range j.entries {
-		if !e.ofEndpoints() || !e.concerns(name) {
-			continue
-		}
-		for i := range e.Episodes {
-			p := &e.Episodes[i]
-			overlaps := !p.began().After(until) && (p.Ended.IsZero() || !p.Ended.Before(from))
-			if overlaps && p.began().After(latest) {
-				id, latest = e.ID, p.began()
-			}
+		isOfPeriod := e.ofEndpoints() && e.hits(name.Short(), from.Add(-time.Second), until.Add(time.Second)) // with its ends
+		if isOfPeriod && e.last().Down.After(latest) {
+			id, latest = e.ID, e.last().Down
 		}
 	}
 	return id

@@ -128,11 +128,6 @@ func (x *Incident) ServiceGroups() []ImpactGroup {
 	return groups
 }
 
-// LeavesOutNames reports whether ServiceGroups has more services than it shows, with at most so many in each group.
-func (x *Incident) LeavesOutNames(most int) bool {
-	return slices.ContainsFunc(x.ServiceGroups(), func(g ImpactGroup) bool { return g.Unlisted > 0 || len(g.Services) > most })
-}
-
 // FirstServices returns at most so many names, and words for the others.
 func (g ImpactGroup) FirstServices(most int) (names []string, more string) {
 	names = g.Services[:min(len(g.Services), most)]

@@ -179,7 +179,7 @@ func (m *moment) counts(f *status.Fault) bool {
 // are only the faults that were examined, and the other services may recover later.
 func (m *moment) entryWithRow(f *status.Fault) *entry {
 	for _, e := range m.entries {
-		if r := e.Rows.with(f.Endpoint); r != nil && (r.isOpen() || m.view.Now.Sub(r.Episode.Ended) < returnsWithin) {
+		if r := e.Rows.with(f.Endpoint); r != nil && e.takesFaultsAt(m.view.Now) && r.Episode.takesFaultsAt(m.view.Now) {
 			return e
 		}
 	}

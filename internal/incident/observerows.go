@@ -3,6 +3,7 @@ package incident
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
@@ -72,7 +73,10 @@ func (m *moment) followRow(e *entry, past *result, h status.Hit, lastLook time.T
 	}
 	if len(h.Faults) > 0 {
 		m.observeEpisode(p, h.Faults, nil, e.previousEnd(), lastLook)
-		x.Reason, *p = cmp.Or(x.Reason, h.Cause), p.withoutTexts()
+		*p = p.withoutTexts()
+	}
+	if len(x.Reason) < maxReason && !strings.Contains(x.Reason, h.Cause) {
+		x.Reason = strings.TrimSpace(x.Reason + " " + h.Cause)
 	}
 	return x
 }

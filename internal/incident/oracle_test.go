@@ -69,6 +69,7 @@ func (h *farmHost) affected(name rota.Name) (out []time.Duration) {
 
 // run lets the hosts fail. The journal is copied or restarted now and then.
 func (n *night) run(hosts []*farmHost, random *rand.Rand) {
+	follower := new(Journal)
 	firstFailures, removals := map[rota.TargetID]time.Time{}, map[string]time.Time{}
 	n.Sources.FirstFailure = func(id rota.TargetID) time.Time { return firstFailures[id] }
 	n.Sources.Removal = func(_ string, _ rota.Key, address string) witness.Removal {
@@ -84,9 +85,11 @@ func (n *night) run(hosts []*farmHost, random *rand.Rand) {
 					n.fail(0, h.address)
 					removals[h.address] = n.now().Add(propagation)
 					n.wait(time.Minute / 2)
+					n.follow(follower)
 					n.passed -= time.Minute / 2
 				case f[1]:
 					n.repair(0, h.address)
+					n.follow(follower)
 					if random.IntN(3) == 0 {
 						n.restartWith(n.journal.Entries())
 						n.wait(0)

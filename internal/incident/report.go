@@ -105,7 +105,7 @@ func (q Query) shown(all []ServiceImpact) []ServiceImpact {
 	if q.ID != "" {
 		return all
 	}
-	return slices.Clone(all[:min(len(all), maxImpacts)])
+	return all[:min(len(all), maxImpacts)]
 }
 
 // List returns some incidents: those that last first, and then the newest.
@@ -116,11 +116,11 @@ func (j *Journal) List(q Query, now time.Time) (out []Incident) {
 	slices.Reverse(entries)
 	slices.SortStableFunc(entries, func(a, b *entry) int { return rota.OneIf(b.isOpen()) - rota.OneIf(a.isOpen()) })
 	for _, e := range entries {
-		isAsked := (q.ID == "" || e.ID == q.ID) && (q.Service == "" || e.concerns(q.Service))
+		isAsked := (q.ID == "" || e.ID == q.ID) && (q.Service == "" || e.hits(q.Service.Short(), q.Since, q.Until))
 		switch {
 		case q.Limit > 0 && len(out) == q.Limit:
 			return out
-		case !isAsked || !e.overlaps(q.Since, q.Until):
+		case !isAsked || !e.last().overlaps(e.began(), q.Since, q.Until):
 		case q.Allows == nil:
 			out = append(out, e.report(q, now))
 		default:
@@ -137,7 +137,7 @@ func (q Query) allowedNames(e *entry) []string {
 	if q.Service == "" {
 		names = e.names()
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return !q.Allows(fullName(name)) })
+	return slices.DeleteFunc(names, func(name string) bool { return !q.Allows(fullName(name)) || !e.hits(name, q.Since, q.Until) })
 }
 
 // About returns the ids of the incidents in which one of the endpoints has failed, and of those that concern a service
@@ -145,20 +145,21 @@ func (q Query) allowedNames(e *entry) []string {
 func (j *Journal) About(st *state.State, endpoints []rota.EndpointID) map[string]bool {
 	addresses := map[string][]netip.Addr{}
 	for _, id := range endpoints {
-		addresses[id.Service.Short()] = append(addresses[id.Service.Short()], id.Address)
-	}
-	isWhole := map[string]bool{}
-	for name, own := range addresses {
-		svc := st.Service(fullName(name))
-		isWhole[name] = svc != nil && len(svc.Endpoints) == len(own)
+		if st.ServiceList().Has(id.Service) {
+			addresses[id.Service.Short()] = append(addresses[id.Service.Short()], id.Address)
+		}
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	ids := map[string]bool{}
 	for _, e := range j.entries {
 		ids[e.ID] = slices.ContainsFunc(e.names(), func(name string) bool {
-			hasFailed := func(a netip.Addr) bool { return slices.Contains(e.rowOf(name).failed, a) }
-			return isWhole[name] || slices.ContainsFunc(addresses[name], hasFailed)
+			own := addresses[name]
+			hasFailed := func(a netip.Addr) bool {
+				isMember := slices.ContainsFunc(e.Members, func(m member) bool { return m.Endpoint.Address == a })
+				return isMember || slices.Contains(e.rowOf(name).failed, a)
+			}
+			return own != nil && (slices.ContainsFunc(own, hasFailed) || len(own) == len(st.Service(fullName(name)).Endpoints))
 		})
 	}
 	return ids
@@ -400,12 +401,12 @@ func (x *Incident) Text() string {
 	line("Cause:", x.Cause)
 	line("Failed:", x.Shown().FailedText())
 	line("Impact:", x.Shown().Clients)
-	label := "Services:"
+	label, leavesOutNames := "Services:", false
 	for _, g := range x.ServiceGroups() {
 		line(label, g.line())
-		label = ""
+		label, leavesOutNames = "", leavesOutNames || len(g.Services) > maxImpacts || g.Unlisted > 0
 	}
-	if x.LeavesOutNames(maxImpacts) {
+	if leavesOutNames {
 		line("", "`rota get incidents "+x.ID+" -o json` lists all recorded names.")
 	}
 	if x.Shown().Affected > 0 {

@@ -130,12 +130,12 @@ func (x result) merged(o result) *result {
 		p.AtLeast = p.AtLeast || x.Began.Sub(o.Began) > settling // the totals lack a failure that only o has seen
 	case x.isAfter(&o):
 		p.follow(&o.Episode)
+	case p.Unexamined == o.Episode.Unexamined:
+		p.merge(&o.Episode)
 	case p.Unexamined:
 		*p = o.Episode
-	case !o.Episode.Unexamined:
-		p.merge(&o.Episode)
 	}
-	x.Began, x.Reason = earlier(x.Began, o.Began), cmp.Or(x.Reason, o.Reason)
+	x.Began, x.Reason = earlier(x.Began, o.Began), max(x.Reason, o.Reason) // a reason only grows at its end
 	return &x
 }
 

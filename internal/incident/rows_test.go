@@ -207,7 +207,11 @@ func TestNamesBeyondTheSampleHaveAnUnknownResult(t *testing.T) {
 		}
 	})
 	n.fail(time.Hour, first)
+	early := n.journal.Entries()
 	n.repair(time.Minute, first)
+	if err := n.journal.Add(early, n.now()); err != nil || n.journal.entries[0].Rows.of("s00699.example.org").isOpen() {
+		t.Errorf("an older copy has reopened a row; error: %v", err)
+	}
 	for name, want := range map[rota.Name]Impact{fullName(www): ImpactFailover, "s00699.example.org.": ImpactUnknown} {
 		x := n.journal.List(Query{Service: name, Until: n.now().Add(-time.Second)}, n.now())[0]
 		if own := x.Shown(); own.Impact != want || own.FailedText() != first || x.ServiceCount != 702 || x.AtLeast {
@@ -239,6 +243,33 @@ func TestNamesGetTheirResultWhenThePublisherHasWritten(t *testing.T) {
 	n.Sources.Publishers = live
 	n.wait(time.Second)
 	n.wantImpact("s00699.example.org", ImpactFailover)
+}
+
+func TestNameHasItsIncidentOnlyWhileItIsHit(t *testing.T) {
+	n := newNight(t)
+	n.fail(0, first, "198.51.100.10")
+	n.repair(time.Minute, first)
+	n.wait(time.Hour)
+	n.want(1, "not over")
+	since := n.now().Add(-time.Minute)
+	for name, want := range map[rota.Name]int{"api.example.org.": 0, "www.example.org.": 1} {
+		counted, _ := n.journal.Tally(since, n.now()).Of(name)
+		listed := n.journal.List(Query{Service: name, Since: since}, n.now())
+		allowed := n.journal.List(Query{Allows: func(other rota.Name) bool { return other == name }, Since: since}, n.now())
+		if counted != want || len(listed) != want || len(allowed) != want {
+			t.Errorf("%s: %d are counted, %d listed and %d allowed; want %d", name, counted, len(listed), len(allowed), want)
+		}
+	}
+}
+
+func TestLimitedTokenSeesEachCause(t *testing.T) {
+	n := newNight(t)
+	n.fail(0, first)
+	n.repair(time.Minute, first)
+	n.Fail(n.passed+time.Minute, first, "status 503", "ams", "fra", "nyc")
+	n.wait(time.Minute)
+	x := n.journal.List(Query{Allows: func(rota.Name) bool { return true }}, n.now())[0]
+	statustest.Mentions(t, x.Cause, "refused", "503")
 }
 
 func TestFormerTTLIsNamed(t *testing.T) {

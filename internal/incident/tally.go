@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -23,7 +24,7 @@ func (j *Journal) Tally(since, until time.Time) *Tally {
 	t := &Tally{counts: map[string]count{}}
 	for _, e := range j.entries {
 		t.dropped = t.dropped || e.Dropped.After(since)
-		if !e.overlaps(since, until) {
+		if !e.last().overlaps(e.began(), since, until) {
 			continue
 		}
 		names := e.names()
@@ -31,15 +32,24 @@ func (j *Journal) Tally(since, until time.Time) *Tally {
 		t.incomplete += incomplete
 		for _, name := range names {
 			c := t.counts[name]
-			t.counts[name] = count{c.all + 1, c.incomplete + incomplete}
+			t.counts[name] = count{c.all + rota.OneIf(e.hits(name, since, until)), c.incomplete + incomplete}
 		}
 	}
 	return t
 }
 
-// overlaps reports whether the incident lasted at some time of a period. A zero time is no limit.
-func (e *entry) overlaps(since, until time.Time) bool {
-	return (e.isOpen() || e.last().Ended.After(since)) && (until.IsZero() || e.began().Before(until))
+// overlaps reports whether a period has some of the time from began to the end of the episode. Zero is no limit.
+func (p *episode) overlaps(began, since, until time.Time) bool {
+	return (p.Ended.IsZero() || p.Ended.After(since)) && (until.IsZero() || began.Before(until))
+}
+
+// hits reports whether the incident concerned a service in a period. One host may stay dead long after the others.
+func (e *entry) hits(name string, since, until time.Time) bool {
+	if e.Rows.of(name) == nil && !slices.Contains(e.Services, name) {
+		return false
+	}
+	r := e.rowOf(name)
+	return r.Episode.overlaps(r.Began, since, until)
 }
 
 // Of returns the number of incidents of a service, and whether it may have had more.

@@ -11,9 +11,9 @@ import (
 // an endpoint for days while the others reached it.
 const longestDetection = time.Minute
 
-// FailureBegan returns when the failure of a target began that was decided at a time. Incidents and the availability
-// both count from then, so that one outage has one length. probed is true if that is the time of this node's first
-// failed probe. Otherwise the time is calculated from the votes, because reports do not have it.
+// FailureBegan returns when the failure of a target began that was decided at a time. If probed is true, that is
+// the time of this node's first failed probe. Incidents and the availability then both count from it, so that one outage
+// has one length. Otherwise the time is calculated from the votes, and an incident only says "at least".
 func (v *View) FailureBegan(verdict rota.Verdict, decided time.Time) (began time.Time, probed bool) {
 	calculated := v.firstProbeOfDecidingVote(verdict, decided)
 	if v.sources.FirstFailure == nil {

@@ -180,8 +180,8 @@ func (all Faults) unexamined(shares []share) (out share) {
 	return out
 }
 
-// MayHitMore reports whether services beyond the sample are down at other addresses than those of any fault of this
-// moment. Such services get no Hit.
+// MayHitMore reports whether services beyond the sample may have a problem other than an address of these faults.
+// Such services get no Hit.
 func MayHitMore(causes []Faults) bool {
 	all := slices.Concat(causes...)
 	if len(all) == 0 {
@@ -196,5 +196,5 @@ func MayHitMore(causes []Faults) bool {
 			return true
 		}
 	}
-	return false
+	return all[0].in.sample.skippedOthers
 }

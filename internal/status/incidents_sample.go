@@ -28,6 +28,8 @@ type sample struct {
 	down    map[rota.Name][]netip.Addr  // the failed addresses of the services in such classes
 	skipped map[netip.Addr][]rota.Name  // the services that are in no class, by each of their failed addresses
 
+	skippedOthers bool // some of these services have no failed address, but may have another problem
+
 	siteMayWork map[string]bool // results of situation.siteMayWork
 }
 
@@ -47,6 +49,7 @@ func (s *sample) takesSingle(in *situation, n rota.Name, down []netip.Addr) bool
 	case s == nil || s.watched[n]:
 		return true
 	case s.singles >= maxSampled:
+		s.skippedOthers = s.skippedOthers || len(down) == 0
 		for _, address := range down {
 			s.skipped[address] = append(s.skipped[address], n)
 		}

@@ -75,9 +75,14 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 			}
 
 			follow("when-the-main-site-returns")
-			rebuildOnTheWrongServer(t, m)
+			if out := rebuild(t, sto); !strings.Contains(out, "WRONG SERVER") {
+				t.Errorf("on the primary, the commands for a replica have printed %q", out)
+			}
+			ams.must(t, "rows after that mistake", "await_rows 10 "+stoDatabase)
 			follow("move-back-to-the-main-site")
 			ams.must(t, "rows at the main site", "await_rows 10 "+fraDatabase)
+			rebuild(t, sto)
+			sto.do(t, step{at: "the new replica", command: "sql 'SELECT status FROM pg_stat_wal_receiver'", shown: []string{"streaming"}})
 
 			sinceReturn = acknowledged(t, ams)[beforeReturn:]
 			stored := strings.Fields(fra.output(t, "sql 'SELECT n FROM rows'"))
@@ -90,17 +95,14 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 	}
 }
 
-// rebuildOnTheWrongServer pastes the commands for the old primary into the shell of the new primary.
-func rebuildOnTheWrongServer(t *testing.T, m machines) {
+// rebuild pastes the commands that make a server a replica, and returns their output.
+func rebuild(t *testing.T, server *session) string {
 	t.Helper()
 	var commands []string
 	for _, s := range blocksOf(t, postgreSQLGuide+"#when-the-main-site-returns")[1] {
 		commands = append(commands, s.command)
 	}
-	if out := m["sto"].output(t, strings.Join(commands, "; ")); !strings.Contains(out, "WRONG SERVER") {
-		t.Errorf("the commands have printed %q", out)
-	}
-	m["ams"].must(t, "rows after the mistake", "await_rows 10 "+stoDatabase)
+	return server.output(t, strings.Join(commands, "; "))
 }
 
 // startAlone restarts the node of the new primary while the main site is down again, and then brings that site back.
