@@ -132,6 +132,12 @@ func withoutMiddle[T any](all []T, most int) []T {
 
 func (e *entry) concerns(n rota.Name) bool { return e.hits(n.Short(), time.Time{}, time.Time{}) }
 
+func (e *entry) hasSameID(o *entry) bool { return e.ID == o.ID }
+
+func (e *entry) lacksOnlyRowsOf(o *entry) bool {
+	return e.Rows == nil && o.Rows != nil && !o.isOpen() && e.last().Ended.Equal(o.last().Ended)
+}
+
 // isSame reports whether two nodes have recorded the same incident.
 func (e *entry) isSame(o *entry) bool {
 	shared := slices.ContainsFunc(o.Members, func(m member) bool { return e.has(m.Key) })

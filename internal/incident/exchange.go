@@ -88,7 +88,7 @@ func (j *Journal) Add(more Entries, now time.Time) error {
 	defer j.mu.Unlock()
 	own := j.entries // those of one journal are different incidents
 	for _, o := range all {
-		i := slices.IndexFunc(own, func(e *entry) bool { return e.ID == o.ID })
+		i := slices.IndexFunc(own, o.hasSameID)
 		if i < 0 {
 			i = slices.IndexFunc(own, o.isSame)
 		}
@@ -141,12 +141,16 @@ func (j *Journal) Follow(ask func(Request) (Reply, error), now time.Time) error 
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.entries = slices.DeleteFunc(j.entries, func(e *entry) bool { return offered[e.ID] && slices.Contains(r.Differ, e.ID) })
-	kept := map[string]bool{}
-	for _, e := range j.entries {
-		kept[e.ID] = true
+	own := j.entries
+	j.entries = slices.DeleteFunc(slices.Clone(own), func(e *entry) bool { return offered[e.ID] && slices.Contains(r.Differ, e.ID) })
+	for _, e := range news {
+		if i := slices.IndexFunc(own, e.hasSameID); i >= 0 && e.lacksOnlyRowsOf(own[i]) {
+			e = own[i] // a leader of an older release has dropped them, so they wait here for the next leader
+		}
+		if !slices.ContainsFunc(j.entries, e.hasSameID) {
+			j.entries = append(j.entries, e)
+		}
 	}
-	j.entries = append(j.entries, slices.DeleteFunc(news, func(e *entry) bool { return kept[e.ID] })...)
 	j.started, j.since, j.waiting = earlier(j.started, now), time.Time{}, nil
 	j.trim(now)
 	return nil

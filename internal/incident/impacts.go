@@ -92,7 +92,7 @@ func (s ServiceImpact) brief(shortest time.Duration) string {
 	case ImpactNone:
 		return "No impact"
 	}
-	return "No known impact"
+	return "Impact not known"
 }
 
 // Shown returns the impact that the reader has asked for: that on one service, or else that of the whole incident.
@@ -111,9 +111,14 @@ type ImpactGroup struct {
 	AtLeast  bool // there may be even more
 }
 
-// AllServices returns the services of the incident as one group.
+// AllServices returns the services of the incident as one group, the worst first.
 func (x *Incident) AllServices() ImpactGroup {
-	return ImpactGroup{Services: x.Services, Unlisted: x.ServiceCount - len(x.Services), AtLeast: x.AtLeast}
+	var names []string
+	for _, s := range x.Impacts {
+		names = append(names, s.Service)
+	}
+	names = humanize.Distinct(append(names, x.Services...))
+	return ImpactGroup{Services: names, Unlisted: x.ServiceCount - len(names), AtLeast: x.AtLeast}
 }
 
 // ServiceGroups lists each service once: with its result, or else as a number in the last group.

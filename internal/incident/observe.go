@@ -29,7 +29,7 @@ func (j *Journal) Observe(v *status.View) {
 	records := v.Records()
 	for _, e := range j.entries {
 		faults, lastLook := m.faults[e], e.seen
-		hits := faults.Hits()
+		hits := m.hitsOf(faults)
 		switch {
 		case faults != nil:
 			e.Services = firstNames(e.Services, slices.Collect(maps.Keys(hits)))

@@ -7,7 +7,16 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
+
+// hitsOf leaves out the brief problems that accompany failed endpoints. A write that fails once may name healthy services.
+func (m *moment) hitsOf(faults status.Faults) map[string]status.Hit {
+	if len(faults.Endpoints()) > 0 {
+		faults = immutable.Filter(faults, func(f *status.Fault) bool { return m.counts(f) || f.Level == status.LevelOutage })
+	}
+	return faults.Hits()
+}
 
 // updateRows follows the incident for each service. Services with the same past and the same faults are judged once.
 // lastLook is when this process last saw a fault of the incident.

@@ -328,6 +328,32 @@ func TestOldestRowsGiveWayToIncidents(t *testing.T) {
 	}
 }
 
+func TestRowsOutlastALeaderThatDropsThem(t *testing.T) {
+	n := sharedHost(t, 30)
+	n.fail(0, first)
+	n.repair(time.Minute, first)
+	for range 2 {
+		reply := Reply{Entries: n.withoutRows(), Differ: []string{n.journal.entries[0].ID}}
+		if err := n.journal.Follow(func(Request) (Reply, error) { return reply, nil }, n.now()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.want(1)
+	n.wantImpact(wiki, ImpactOutage)
+}
+
+func TestBriefProblemBesideAHostHitsNoFurtherName(t *testing.T) {
+	n := newNight(t)
+	names := []rota.Name{"api.example.org.", "www.example.org."}
+	n.InBind(status.PublishedZone{State: "failing", Error: "timeout", Since: n.now(), Names: names})
+	n.fail(0, first)
+	n.wait(10 * time.Second)
+	n.want(1, "could not be written")
+	if got := n.journal.List(Query{Service: names[1]}, n.now()); len(got) > 0 {
+		t.Errorf("a healthy name has the incident:\n%s", got[0].Text())
+	}
+}
+
 func TestIncidentOfA33e1a64Opens(t *testing.T) {
 	var stored Entries
 	b, err := os.ReadFile("testdata/incidents-a33e1a64.json")
