@@ -156,7 +156,7 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 		if dryRun {
 			q.Set("dry_run", "true")
 		}
-		end := func() error { return endOverrides(cmd.Context(), ui, g, f, q) }
+		end := func() error { return endOverrides(cmd, ui, g, f, q) }
 		if !w.wait {
 			err := end()
 			if !client.NotFound(err) {
@@ -209,11 +209,13 @@ func writeNothingToEnd(b *strings.Builder, match string, endpoints []status.Endp
 }
 
 // endOverrides ends the overrides that a query names, and shows the result.
-func endOverrides(ctx context.Context, ui *console, g *globals, f format, q url.Values) error {
+func endOverrides(cmd *cobra.Command, ui *console, g *globals, f format, q url.Values) error {
+	ctx := cmd.Context()
 	var reply api.OverrideReply
 	if err := g.ask(ctx, http.MethodDelete, "/api/v1/overrides", q, nil, &reply); err != nil {
 		return err
 	}
+	defer noteDelivery(ui, cmd, f, reply)
 	after := map[rota.EndpointID]status.EndpointView{}
 	if len(reply.Lifted) > 0 && f == formatTable {
 		for _, e := range matching(ctx, g, q.Get("match")) {

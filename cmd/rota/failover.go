@@ -56,6 +56,7 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 		if f == formatTable && !req.DryRun && len(reply.Set)+len(reply.Lifted) > 0 {
 			defer noteOpenConnections(ui)
 		}
+		defer noteDelivery(ui, cmd, f, reply)
 		return ui.show(f, reply, func(b *strings.Builder) {
 			if *back && len(reply.Lifted) == 0 {
 				fmt.Fprintf(b, "%s has no failover to end\n", args[0])

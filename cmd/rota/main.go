@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"runtime"
@@ -45,6 +46,8 @@ type app struct {
 	version   string
 	once      onceFunc
 	network   doctorNetwork
+
+	dialSocket func(ctx context.Context, path string) (net.Conn, error) // as in client.Options
 }
 
 func main() {
@@ -102,7 +105,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 
 // parts returns what the commands of one command line share.
 func (a *app) parts() (*console, *globals) {
-	g := &globals{Options: client.Options{Getenv: a.getenv, Now: a.now, Publishers: all.Kinds()}}
+	g := &globals{Options: client.Options{Getenv: a.getenv, Now: a.now, DialSocket: a.dialSocket, Publishers: all.Kinds()}}
 	ui := &console{out: a.out, err: a.err, in: a.in, terminal: a.terminal, screen: a.screen, errScreen: a.errScreen, now: a.now}
 	ui.hints = func() view.Hints { return view.Hints{Config: g.Config, Addr: g.Addr, DataDir: g.DataDir} }
 	g.Warn = func(text string) { ui.say("rota: %s", ui.hints().InText(text)) }

@@ -9,7 +9,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,27 +24,19 @@ import (
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
-	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 func TestMain(m *testing.M) {
-	peers.InMemory()
 	cobra.EnableCommandSorting = false // as in main
 	// The slow tests wait for TTLs and timeouts, so more of them can run than there are processors. -parallel replaces this.
 	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
-	os.Exit(m.Run())
+	nodetest.Main(m, func(s nodetest.Setup) (nodetest.Program, error) { return node.NewIn(s.Environment, s.Config, s.Log) })
 }
-
-// A node reaps the children of the main thread as orphans, so no test may start a program there. A lock during initialization keeps that thread
-// for TestMain.
-var _ = func() bool {
-	runtime.LockOSThread()
-	return true
-}()
 
 func TestScripts(t *testing.T) {
 	t.Parallel()

@@ -81,6 +81,7 @@ func newOverrideCommand(ui *console, g *globals, verb, short string, action rota
 		if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/overrides", nil, req, &reply); err != nil {
 			return err
 		}
+		defer noteDelivery(ui, cmd, f, reply)
 		if req.DryRun && !req.Here { // a forecast begins with the committed state
 			return showOverrideForecast(cmd.Context(), ui, g, f, req, reply)
 		}
@@ -195,7 +196,11 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 			fmt.Fprintf(b, "%s more: see `rota get services`\n", humanize.Count(len(reply.Answers)-i, "service"))
 			break
 		}
-		fmt.Fprintf(b, "%s answers %s\n", s.Service, cmp.Or(humanize.Few(s.Answered(), " "), "nothing"))
+		if addresses := humanize.Few(s.Answered(), " "); reply.IsWritten(i) {
+			fmt.Fprintf(b, "%s answers %s\n", s.Service, cmp.Or(addresses, "nothing"))
+		} else {
+			fmt.Fprintf(b, "%s: %s\n", s.Service, status.WantedText(cmp.Or(addresses, "no address")))
+		}
 	}
 	for i, rest := 0, reply.StillAnswered; i < len(rest); {
 		service, addrs := rest[i].Service, []string{}
@@ -206,6 +211,24 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 	}
 	writeConsequences(b, reply.Consequences)
 	writeLocalOrder(b, reply.Local)
+}
+
+// noteDelivery says on the standard error if a change cannot reach the clients, or else how to wait until it has.
+func noteDelivery(ui *console, cmd *cobra.Command, f format, reply api.OverrideReply) {
+	warnings := reply.Warnings()
+	for _, warning := range warnings {
+		ui.say("warning: %s", warning)
+	}
+	isUnderWay := reply.Event != 0 && slices.ContainsFunc(reply.DNS, func(d status.Delivery) bool { return !d.Written })
+	if len(warnings) > 0 || !isUnderWay || f != formatTable {
+		return
+	}
+	switch wait := cmd.Flags().Lookup("wait"); {
+	case wait == nil:
+		ui.say("note: `%s` shows when the DNS has the change", ui.hints().Command("rota propagation "+text.ShellWord(reply.DNS[0].Service)))
+	case !wait.Changed:
+		ui.say("note: with --wait, the command returns only when the DNS has the change")
+	}
 }
 
 // writeConsequences writes the lasting effects of a command.

@@ -49,6 +49,8 @@ type OverrideReply struct {
 	Skipped       []string          `json:"skipped,omitempty" doc:"Services that a partial failover has not moved."`
 	StillAnswered []rota.EndpointID `json:"still_answered,omitempty" doc:"Endpoints that were taken out and are answered all the same, as nobody else can serve and on_all_down is not none."`
 
+	DNS []status.Delivery `json:"dns,omitempty" doc:"For each of services: whether the DNS has its answer, or cannot get it. In a dry run, whether it would at once."`
+
 	LeftOut []LeftOut `json:"left_out,omitempty" doc:"With reboot: the endpoints that were not drained. If no endpoint was drained, there is no event."`
 	Limited bool      `json:"limited,omitempty" doc:"With reboot: the token is limited to some names, so the endpoints of other names are neither drained nor listed."`
 
@@ -145,7 +147,8 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e state.Event
 	reply := func(after *status.View, event uint64) *OverrideReply {
 		standing := slices.DeleteFunc(standingOverrides(after.State, after.Now, ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
 		standing = append(standing, configuredOverrides(after.State, ids)...)
-		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.State, v.Now, e), Standing: standing, Answers: servicesOf(after, ids)}
+		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.State, v.Now, e), Standing: standing}
+		out.describeServices(v, after, ids)
 		out.Consequences, out.Aliases = consequences, aliases
 		if action != rota.ActionForceUp {
 			out.StillAnswered = stillServing(after.State, ids)
@@ -341,7 +344,36 @@ func refusalDuringFreeze(lost []rota.Name) *rota.Refusal {
 	}
 }
 
-// stillServing returns those of the endpoints that stay in the answer, with or without an override.
+// describeServices sets what the services of some endpoints answer, and whether the DNS follows. It goes by the DNS from
+// before the order, so that the reply does not depend on a race with the publisher.
+func (r *OverrideReply) describeServices(before, after *status.View, ids []rota.EndpointID) {
+	r.Answers = servicesOf(after, ids)
+	v := before.WithState(after.State)
+	for i := range r.Answers {
+		r.DNS = append(r.DNS, v.Delivery(v.State.Service(rota.Name(r.Answers[i].Service+"."))))
+	}
+}
+
+// IsWritten reports whether every DNS is known to have the answer of the service at a position of Answers.
+func (r *OverrideReply) IsWritten(i int) bool { return i < len(r.DNS) && r.DNS[i].Written }
+
+// Warnings returns sentences, without their periods, about clients that do not get what the order intends.
+func (r *OverrideReply) Warnings() []string {
+	out := status.ObstacleTexts(r.DNS)
+	var empty []string
+	for i := range r.Answers {
+		if x := &r.Answers[i]; len(r.Set) > 0 && len(x.Answer) == 0 {
+			empty = append(empty, x.Service)
+		}
+	}
+	if len(empty) > 0 {
+		out = append(out, "no address is left for "+humanize.Names(empty, 4))
+	}
+	return out
+}
+
+// stillServing returns those of the endpoints that stay in rota's answer, with or without an override. DNS says whether
+// the others have left the DNS.
 func stillServing(st *state.State, ids []rota.EndpointID) []rota.EndpointID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id rota.EndpointID) bool {
 		sel := st.Selection(id.Service)
@@ -477,7 +509,8 @@ func (s *Writer) lift(ctx context.Context, v *status.View, e state.Event, ids []
 	if err != nil {
 		return nil, appendProblem(err)
 	}
-	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.State, after.Now, ids, ""), Answers: servicesOf(after, ids)}
+	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.State, after.Now, ids, "")}
+	out.describeServices(v, after, ids)
 	out.Aliases = aliasNames(after.State, ids)
 	out.Standing = append(out.Standing, configuredOverrides(after.State, ids)...)
 	out.Consequences = consequences

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -89,6 +90,27 @@ func preselectedLength(action string) string {
 	return "365d" // as rota.Action.DefaultDuration
 }
 
+// lengthOf returns the duration of an override as the form of its order has it.
+func lengthOf(o *rota.Override) string {
+	length := o.Expires.Sub(o.Set).Round(time.Second)
+	switch {
+	case o.EndsWithServer: // nobody has chosen a duration
+		return preselectedLength(string(o.Action))
+	case length > day && length%day == 0:
+		return fmt.Sprintf("%dd", length/day)
+	case length%time.Hour == 0:
+		return fmt.Sprintf("%dh", length/time.Hour)
+	case length%time.Minute == 0:
+		return fmt.Sprintf("%dm", length/time.Minute)
+	}
+	return length.String()
+}
+
+// lengths returns the durations that the form offers. An order from the command line may have another than the usual ones.
+func (o order) lengths() []string {
+	return humanize.Distinct(append(slices.Clone(lengths), o.For))
+}
+
 // command returns the same order for a shell, without the duration and the reason, which the reader can still change.
 func (o order) command(match string) string {
 	verb := map[string]string{
@@ -99,19 +121,12 @@ func (o order) command(match string) string {
 
 // changeService does what a form on the page of a service asks for.
 func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
-	s.submit(w, r, serviceOperations, func(n *notice, preview *outcome, status int) {
-		p := &service{Notice: n, Preview: preview, AskedFailover: failoverOf(r), AskedShift: shiftFormOf(r)}
-		s.showService(w, r, p, status)
-	})
+	s.submit(w, r, serviceOperations)
 }
 
 // changeGroup does what a form on the page of a host or a site asks for.
 func (s *Site) changeGroup(w http.ResponseWriter, r *http.Request) {
-	s.submit(w, r, groupOperations, func(n *notice, preview *outcome, status int) {
-		p := groupOf(r)
-		p.Notice, p.Preview = n, preview
-		s.showGroup(w, r, p, status)
-	})
+	s.submit(w, r, groupOperations)
 }
 
 // giveOrder sets the overrides that the form of a preview asks for.
@@ -212,7 +227,7 @@ func (s *Site) ready(r *http.Request) (impact, error) {
 	if len(failing) > 0 {
 		done.Text += "The checks keep " + humanize.Names(failing, namesInRow) + " out of the answers. "
 	}
-	done.trouble = len(failing) > 0 || takesOut(reply.Standing)
+	done.trouble = done.trouble || len(failing) > 0 || takesOut(reply.Standing)
 	return done, nil
 }
 
@@ -245,20 +260,23 @@ func (s *Site) failingAddresses(ids []rota.EndpointID) (out []string) {
 	return humanize.Distinct(out)
 }
 
-// The beginnings of the sentences of answersText, in a preview and in a reply. Clients may still have the old answer
-// when the reply is shown.
-const (
-	answersThen = "Clients then get "
-	answersNow  = "rota now answers with "
+// tense has the beginnings of the sentences of answersText: for an answer that the DNS is known to have, and for another.
+type tense struct{ written, wanted string }
+
+// The tenses of a preview and of a reply. Clients may still have the old answer when the reply is shown.
+var (
+	answersThen = tense{"Clients then get ", "rota then wants the DNS to give "}
+	answersNow  = tense{"rota now answers with ", "rota wants the DNS to give "}
 )
 
 // impactOfSetting describes a reply about new overrides. Its terms are the lasting effects.
-func impactOfSetting(reply *api.OverrideReply, lead string) impact {
+func impactOfSetting(reply *api.OverrideReply, lead tense) impact {
 	out := impactOnClients(reply, lead)
 	if len(reply.Replaced) > 0 {
 		out.Text += "This replaces " + humanize.Names(orderTexts(reply.Replaced), overridesListed) + ". "
 	}
-	if out.trouble = len(reply.StillAnswered) > 0; out.trouble {
+	if len(reply.StillAnswered) > 0 {
+		out.trouble = true
 		var still []string
 		for _, id := range reply.StillAnswered {
 			still = append(still, id.String())
@@ -272,7 +290,7 @@ func impactOfSetting(reply *api.OverrideReply, lead string) impact {
 }
 
 // impactOfEnding describes a reply about ended overrides. They are its terms, so it names all of them, however many.
-func (s *Site) impactOfEnding(reply *api.OverrideReply, verb, lead string) impact {
+func (s *Site) impactOfEnding(reply *api.OverrideReply, verb string, lead tense) impact {
 	out := impactOnClients(reply, lead)
 	out.terms = orderTexts(reply.Ended)
 	if len(out.terms) == 0 {
@@ -306,13 +324,13 @@ func (s *Site) extentText(ended []rota.Override) string {
 }
 
 // impactOnClients describes what all replies about overrides have in common.
-func impactOnClients(reply *api.OverrideReply, lead string) impact {
+func impactOnClients(reply *api.OverrideReply, lead tense) impact {
 	out := impact{standing: orderTexts(reply.Standing)}
-	out.Text = remainingText(out.standing) + answersText(lead, reply.Answers) + consequencesText(reply.Consequences)
+	out.Text = remainingText(out.standing) + answersText(lead, reply) + consequencesText(reply.Consequences)
+	out.warn(reply.Warnings())
 	for _, x := range reply.Answers {
 		out.answers = append(out.answers, answerOf(x.Service, x.Answered()))
 		out.hasFailure = out.hasFailure || x.Served.Gets.Compare(status.GetsUnknown) < 0
-		out.atNodes = out.atNodes || slices.Contains(x.Publish, rota.Embedded)
 	}
 	return out
 }
@@ -342,10 +360,14 @@ func remainingText(orders []string) string {
 const answersListed = 3
 
 // answersText says what the clients of the first services get after an order.
-func answersText(lead string, services []status.ServiceView) (out string) {
-	for _, x := range services[:min(len(services), answersListed)] {
-		addresses := cmp.Or(humanize.Few(x.Answered(), ", "), "no address")
-		out += lead + addresses + " for " + x.Service + status.ByPlace(x.Place, x.Answer) + ". "
+func answersText(lead tense, reply *api.OverrideReply) (out string) {
+	services := reply.Answers
+	for i, x := range services[:min(len(services), answersListed)] {
+		addresses, beginning := cmp.Or(humanize.Few(x.Answered(), ", "), "no address"), lead.wanted
+		if reply.IsWritten(i) {
+			beginning = lead.written
+		}
+		out += beginning + addresses + " for " + x.Service + status.ByPlace(x.Place, x.Answer) + ". "
 	}
 	if more := len(services) - answersListed; more > 0 {
 		out += "The change also affects " + humanize.Count(more, "more service") + ". "

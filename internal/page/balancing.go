@@ -34,9 +34,24 @@ type balancingRow struct {
 	Shares                       []shareLine
 	Why                          string
 
-	Host     string // empty if it is no endpoint
-	Checks   []checkLine
-	Override *rota.Override // nil: there is none, or it belongs to a failover, which has its own button
+	Host          string // empty if it is no endpoint
+	Checks        []checkLine
+	Absence       string          // whether clients get it, if it has no share
+	Overrides     []rota.Override // all that people have set, the strictest first
+	IsSwitchedOff bool            // by the configuration, which no button changes
+}
+
+// changeable returns the override that the buttons of a row are about, or nil: the reader's own, or else the first.
+// A failover has its own button.
+func (r *balancingRow) changeable(reader string) (found *rota.Override) {
+	for i := range r.Overrides {
+		o := &r.Overrides[i]
+		isBetter := found == nil || o.Author == reader && found.Author != reader
+		if o.Author != rota.FailoverAuthor && isBetter {
+			found = o
+		}
+	}
+	return found
 }
 
 // shareLine is the share that an endpoint has of some clients.
@@ -51,20 +66,25 @@ func (b balancing) columns() int { return 4 + rota.OneIf(b.HasSites) + rota.OneI
 // mostGroupsNamed limits the groups of clients in one shareLine.
 const mostGroupsNamed = 4
 
-func newBalancing(d *status.ServiceDetail, checks map[netip.Addr][]checkLine) balancing {
+func newBalancing(d *status.ServiceDetail, checks map[netip.Addr][]checkLine, overrides []rota.Override) balancing {
 	out := balancing{By: d.Balancing.By, Notes: slices.Concat(shareNotes(d), d.Balancing.Notes)}
 	shares, names := shareLines(d.Balancing.Answers)
-	rowOf := map[string]int{}
+	rowOf, overridesOf := map[string]int{}, map[netip.Addr][]rota.Override{}
+	for _, o := range overrides {
+		if o.Endpoint.Service.Short() == d.Service.Service && !o.IsConfigured() {
+			overridesOf[o.Endpoint.Address] = append(overridesOf[o.Endpoint.Address], o)
+		}
+	}
 	for _, i := range balancingOrder(d.Members) {
 		e, b := &d.Members[i], d.Balancing.Endpoints[i]
 		row := balancingRow{
 			Look: endpointLook(e), Name: e.AnsweredAs(), Site: e.Site, Priority: fmt.Sprint(e.Priority), Weight: fmt.Sprint(e.Weight),
 			Load: cmp.Or(b.LoadText, "unknown"), Shares: shares[e.AnsweredAs()], Why: b.Why,
 			Host: cmp.Or(e.Name, e.Endpoint.String()), Checks: checks[e.Endpoint],
+			Absence: capitalized(e.InDNSText()), Overrides: overridesOf[e.Endpoint], IsSwitchedOff: e.Override.IsConfigured(),
 		}
-		if e.Override != nil && e.Override.Author != rota.FailoverAuthor {
-			row.Override = e.Override
-		}
+		isStrictest := func(o rota.Override) int { return rota.OneIf(e.Override != nil && o.Action == e.Override.Action) }
+		slices.SortStableFunc(row.Overrides, func(a, b rota.Override) int { return isStrictest(b) - isStrictest(a) })
 		if e.Share != 0 {
 			row.Counts = fmt.Sprintf("× %d %%", e.Share)
 		}

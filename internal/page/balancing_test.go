@@ -57,7 +57,7 @@ func TestBalancingTable(t *testing.T) {
 		for i, address := range []string{a, b} {
 			d.Members = append(d.Members, status.EndpointView{Endpoint: netip.MustParseAddr(address), Weight: uint32(3 - 2*i), Name: c.alias, Alias: c.alias != ""})
 		}
-		table := newBalancing(d, nil)
+		table := newBalancing(d, nil, nil)
 		var got []string
 		for _, r := range table.Rows {
 			var lines []string

@@ -57,12 +57,9 @@ type nodeRow struct {
 }
 
 func (s *Site) cluster(w http.ResponseWriter, r *http.Request) {
-	s.showCluster(w, r, s.replies.take(r), http.StatusOK)
-}
-
-func (s *Site) showCluster(w http.ResponseWriter, r *http.Request, n *notice, status int) {
+	sent := s.replies.take(r)
 	ctx, f := r.Context(), s.frame(r, "/cluster")
-	p := &cluster{Notice: n}
+	p := &cluster{Notice: sent.notice}
 	publishers, err := s.api.Reader.Publishers(ctx, nil)
 	if err != nil {
 		s.fail(w, r, err)
@@ -83,7 +80,7 @@ func (s *Site) showCluster(w http.ResponseWriter, r *http.Request, n *notice, st
 		s.fail(w, r, err)
 		return
 	}
-	p.addZones(publishers.Items)
+	p.addZones(publishers.Items, s.api.Reader.View().ReadsDNS)
 	if own, err := s.api.Reader.Zones(ctx, nil); err == nil {
 		p.addOwnZones(own.Items)
 	}
@@ -95,7 +92,7 @@ func (s *Site) showCluster(w http.ResponseWriter, r *http.Request, n *notice, st
 	p.keepReason(r)
 	p.Heading = p.heading(found.Items, vantages)
 	f.Title, f.Icon = strings.TrimSuffix(p.Heading.Title, "."), p.Heading.Look.Icon
-	s.renderStatus(w, r, f, clusterPage(f, p), status)
+	s.renderStatus(w, r, f, clusterPage(f, p), sent.status)
 }
 
 // keepReason puts the reason of a refused request back into the form that sent it.
@@ -163,8 +160,11 @@ func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading
 	return h
 }
 
-func (p *cluster) addZones(list []status.PublisherStatus) {
+func (p *cluster) addZones(list []status.PublisherStatus, readsDNS func(publisher string) bool) {
 	for _, x := range list {
+		if len(x.Zones) == 0 && !readsDNS(x.Publisher) { // a node that has never led has not looked for the zones
+			p.addStandby(zoneRow{Zone: "all zones", Publisher: x.Publisher})
+		}
 		for _, z := range x.Zones {
 			row := zoneRow{Zone: z.Zone.Short(), Publisher: x.Publisher, Written: z.Written, Text: z.Error}
 			switch z.State {
@@ -173,7 +173,8 @@ func (p *cluster) addZones(list []status.PublisherStatus) {
 			case "pending", "unread":
 				row.Look = lookUnknown.as("waiting")
 			case "standby":
-				row.Look, row.Text, p.Standby = lookUnknown.as("standby"), "Only the leader writes.", true
+				p.addStandby(row)
+				continue
 			case "held":
 				row.Look = lookHeld
 			case "failing":
@@ -192,6 +193,11 @@ func (p *cluster) addZones(list []status.PublisherStatus) {
 	}
 	order := []string{lookFailing.Class, lookHeld.Class, lookUnknown.Class, lookUp.Class}
 	slices.SortStableFunc(p.Zones, func(a, b zoneRow) int { return slices.Index(order, a.Look.Class) - slices.Index(order, b.Look.Class) })
+}
+
+func (p *cluster) addStandby(row zoneRow) {
+	row.Look, row.Text = lookUnknown.as("standby"), "Only the leader writes."
+	p.Zones, p.Standby = append(p.Zones, row), true
 }
 
 // addOwnZones adds the zones for which rota answers itself.
@@ -277,7 +283,7 @@ func (p *cluster) addNodes(c *status.ClusterStatus) {
 
 // changeCluster does what a form on the page of the cluster asks for.
 func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
-	s.submit(w, r, clusterOperations, func(n *notice, _ *outcome, status int) { s.showCluster(w, r, n, status) })
+	s.submit(w, r, clusterOperations)
 }
 
 func (s *Site) freeze(r *http.Request) (impact, error) {
@@ -306,7 +312,11 @@ func (s *Site) thaw(r *http.Request) (impact, error) {
 	case err != nil:
 		return impact{}, err
 	case reply.Trouble == "":
-		return impact{Text: "The freeze has ended. ", atNodes: true}, nil
+		done := impact{Text: "The freeze has ended. "}
+		if others := s.api.Reader.View().Freeze().Others; len(others) > 0 {
+			done.warn([]string{status.StayFrozenText(others)})
+		}
+		return done, nil
 	case reply.Node != nil || reply.Cluster != nil:
 		return impact{}, formError{http.StatusServiceUnavailable, "The freeze has not ended: " + reply.Trouble}
 	}
@@ -321,7 +331,7 @@ func (s *Site) release(r *http.Request) (impact, error) {
 		return impact{}, err
 	}
 	var now cluster
-	now.addZones(publishers.Items)
+	now.addZones(publishers.Items, s.api.Reader.View().ReadsDNS)
 	i := slices.IndexFunc(now.Held, func(h heldRow) bool { return h.isNamedBy(r) })
 	switch {
 	case i < 0 && now.Standby:

@@ -17,9 +17,10 @@ import (
 
 // failover is the part of a service's page that moves clients to a standby, and back. Two things can keep them there, and each has its own end.
 type failover struct {
-	ByHand  []rota.Override // one drain of each failover by hand; `rota failover --back` ends it
-	Held    string          // how manual failback holds the clients, until `rota failback`; empty: it does not
-	Since   time.Time       // when the main servers recovered; may be zero
+	ByHand  []rota.Override         // one drain of each failover by hand; `rota failover --back` ends it
+	Held    string                  // how manual failback holds the clients, until `rota failback`; empty: it does not
+	Since   time.Time               // when the main servers recovered; may be zero
+	Pending *status.PendingFailback // may be nil
 	Targets []failoverTarget
 
 	Premature bool // the main servers are still down, or too many are up, which matters more than the failback
@@ -29,7 +30,7 @@ type failover struct {
 type failoverTarget struct{ Match, Text string }
 
 func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
-	x, out := &d.Service, failover{Held: heldText(&d.Service)}
+	x, out := &d.Service, failover{Held: heldText(&d.Service), Pending: d.Service.PendingFailback}
 	out.Premature = out.Held != "" && !x.AwaitsFailback
 	begun := func(match string) bool {
 		return slices.ContainsFunc(out.ByHand, func(o rota.Override) bool { return o.Match == match })
@@ -63,16 +64,26 @@ func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
 }
 
 func heldText(x *status.ServiceView) string {
-	const caution = " Fail back " + status.FailbackCondition + "."
 	switch better, standby := x.Failover().Words(); {
 	case x.FailedOverTo != 0 && len(x.Unexpected) > 0:
-		return fmt.Sprintf("rota has failed over to %s automatically. Do not fail back while too many endpoints are up.", standby)
+		return fmt.Sprintf("The service has failed over to %s. Do not fail back while too many endpoints are up.", standby)
 	case x.AwaitsFailback:
-		return fmt.Sprintf("rota has failed over to %s automatically. Now %s is up again. The clients will return when you fail back.", standby, better) + caution
+		return fmt.Sprintf("The service has failed over to %s. Now %s is up again. The clients will return when you fail back.", standby, better)
 	case x.FailedOverTo != 0:
-		return fmt.Sprintf("rota has failed over to %s automatically. The clients return only after a failback, and when %s is up.", standby, better) + caution
+		return fmt.Sprintf("The service has failed over to %s. The clients return only after a failback, and when %s is up.", standby, better)
 	}
 	return ""
+}
+
+// failbackCaution stays on the page until the failback, because it matters most when the main server is up again.
+const failbackCaution = "Fail back " + status.FailbackCondition + "."
+
+// undoText says how to undo a failover by hand.
+func (f *failover) undoText() string {
+	if f.Held == "" {
+		return "To undo the drain, end the failover. `rota failback` has no effect on a manual failover."
+	}
+	return "Two steps undo that: first end the failover, and then fail back. " + failbackCaution
 }
 
 // failoverSubject names what a failover has drained.
@@ -123,7 +134,7 @@ func (s *Site) failover(r *http.Request) (impact, error) {
 }
 
 // impactOfFailover has the services that do not move among its terms.
-func impactOfFailover(reply *api.OverrideReply, lead string) impact {
+func impactOfFailover(reply *api.OverrideReply, lead tense) impact {
 	out := impactOfSetting(reply, lead)
 	if len(reply.Skipped) > 0 {
 		const why = ", because some clients would have no working standby. "
@@ -192,7 +203,7 @@ func (s *Site) failback(r *http.Request) (impact, error) {
 		return impact{}, err
 	}
 	done := impactOfFailback(reply)
-	done.atNodes = s.isAnsweredByNodes(r.PathValue("name"))
+	done.warn(s.obstacles(r.PathValue("name")))
 	return done, nil
 }
 

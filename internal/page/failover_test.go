@@ -45,7 +45,6 @@ func TestFailbackByButton(t *testing.T) {
 		{"there and back", nil, []step{failover, end(active, "Clients then get "+active, "!"+waits)}},
 		{"a failback", recovered, []step{failback(active, "fails back now", "!"+waits)}},
 		{"a failback before the repair", []rota.Status{rota.Down}, []step{failback(standby, "as soon as a better priority is up")}},
-		{"a failback does not end a failover", recovered, []step{failover, failback(standby, "a failover by hand lasts", byHand), end(active, "!only after a failback")}},
 		{"the end of a failover is no failback", recovered, []step{failover, end(standby, "only after a failback", waits), failback(active, "fails back now")}},
 		{"a site of which one service has no standby", nil, []step{
 			{"Preview the failover", "site:" + words, "Fail over", []string{"rota will not fail over s00000.example.org", "--partial"}, standby, []string{byHand}},

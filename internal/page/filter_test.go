@@ -114,8 +114,8 @@ func TestFilterFindsServicesAndHosts(t *testing.T) {
 		{"www shop", "", ""},
 		{"degraded", "mail", ""},
 		{rota.Embedded + " www", "www", ""},
-		{"health:bad", "mail", ""},
-		{"health:up 192.0.2.1", "www", ""},
+		{"health:bad", "mail", web1},
+		{"health:up 192.0.2.1", "www", "192.0.2.1"},
 		{"health:down", "", ""},
 		{"site:ams web1", "mail", web1},
 		{"ams 203.", "", "203.0.113.5"},
@@ -141,7 +141,7 @@ func TestHealthFilterFollowsWhatClientsGet(t *testing.T) {
 	}{
 		{"a failover", rota.Embedded, false, "failed over", "health:degraded health:bad"},
 		{"a freeze", rota.Embedded, true, "down", "health:down health:bad down"},
-		{"the DNS refuses the failover", "bind", false, "down", "health:degraded health:down health:bad down"},
+		{"the DNS refuses the failover", "bind", false, "down", "health:down health:bad down"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			target := rota.NewTarget(netip.MustParseAddr(active), check()).ID
@@ -171,7 +171,7 @@ func TestHealthFilterFollowsWhatClientsGet(t *testing.T) {
 		})
 	}
 	unresolvable := &status.ServiceView{Status: "up", Served: status.Served{Gets: status.GetsNothing}}
-	if got := statesOf(unresolvable); !slices.Equal(got, []string{"down"}) {
+	if got := healthOf(unresolvable); !slices.Equal(got, []string{healthDown, healthBad}) {
 		t.Errorf("a healthy service in a zone that does not resolve has the states %q", got)
 	}
 }

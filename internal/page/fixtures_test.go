@@ -117,7 +117,17 @@ func siteWith(t testing.TB, services int, change ...func(*api.Options)) (*source
 	return src, server.Handler()
 }
 
+// ask sends a request. It follows the redirect of a form, unless that has changed something.
 func ask(h http.Handler, method, path string, form url.Values) *httptest.ResponseRecorder {
+	w := askOnce(h, method, path, form)
+	here, _ := url.Parse(path)
+	if to, _ := here.Parse(w.Header().Get("Location")); method == http.MethodPost && to.Query().Has(previewParameter) {
+		return askOnce(h, http.MethodGet, to.RequestURI(), nil)
+	}
+	return w
+}
+
+func askOnce(h http.Handler, method, path string, form url.Values) *httptest.ResponseRecorder {
 	ctx := context.WithValue(context.Background(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 8080})
 	r := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(form.Encode()))
 	r.Host, r.RemoteAddr = "127.0.0.1:8080", "127.0.0.1:40000"

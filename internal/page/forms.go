@@ -2,19 +2,16 @@ package page
 
 import (
 	"cmp"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // operation is what a button does. The field "do" of a form names it, with "preview-" before the name for its preview.
@@ -61,7 +58,14 @@ type impact struct {
 	answers []string
 
 	hasFailure bool // a failure affects the answers
-	atNodes    bool // each node has to follow, which a frozen node does not
+}
+
+// warn adds sentences about clients that do not get what the reader intends.
+func (x *impact) warn(warnings []string) {
+	for _, warning := range warnings {
+		x.Text += capitalized(warning) + ". "
+		x.trouble = true
+	}
 }
 
 // field is a field of a form.
@@ -102,12 +106,9 @@ var (
 	}
 )
 
-// showPage shows the page that a form was sent to. The notice and the preview may be nil.
-type showPage func(n *notice, preview *outcome, status int)
-
-// submit is the only path from a form to an operation, and from there to the reader. The reply of an operation follows
-// a redirect, so that reloading the page does not repeat the order.
-func (s *Site) submit(w http.ResponseWriter, r *http.Request, operations map[string]operation, show showPage) {
+// submit is the only path from a form to an operation, and from there to the reader. Every result follows a redirect, so
+// that reloading the page repeats no order, and the browser can return to the page without sending the form again.
+func (s *Site) submit(w http.ResponseWriter, r *http.Request, operations map[string]operation) {
 	err := s.api.Auth.CheckForm(r)
 	name, wantsPreview := strings.CutPrefix(stepOf(r), "preview-")
 	op, known := operations[name]
@@ -120,7 +121,7 @@ func (s *Site) submit(w http.ResponseWriter, r *http.Request, operations map[str
 		preview, err = op.preview(s, r)
 	}
 	if err == nil && wantsPreview {
-		show(nil, s.withForecast(r, preview), http.StatusOK)
+		s.redirect(w, r, previewParameter, reply{preview: s.withForecast(r, preview), form: r.PostForm})
 		return
 	}
 	var done impact
@@ -129,7 +130,7 @@ func (s *Site) submit(w http.ResponseWriter, r *http.Request, operations map[str
 	}
 	switch {
 	case err == nil:
-		s.redirectToReply(w, r, s.withFrozenNodes(done))
+		s.redirectToReply(w, r, done)
 		return
 	case errors.Is(err, errNotShown) && preview != nil: // the reader gets the new preview
 		preview.Retry = true
@@ -138,7 +139,8 @@ func (s *Site) submit(w http.ResponseWriter, r *http.Request, operations map[str
 	default: // the page has the form, with what was typed into it
 		preview = nil
 	}
-	show(&notice{Bad: true, Text: formErrorText(err)}, s.withForecast(r, preview), statusOf(err))
+	refusal := &notice{Bad: true, Text: formErrorText(err)}
+	s.redirect(w, r, previewParameter, reply{refusal, s.withForecast(r, preview), r.PostForm, statusOf(err)})
 }
 
 // confirm does an operation, unless its current preview has terms that the reader has not seen. preview may be nil.
@@ -166,28 +168,14 @@ func (s *Site) confirm(r *http.Request, op operation, preview *outcome) (impact,
 	return done, err
 }
 
-// withFrozenNodes adds to a reply which nodes do not follow the operation.
-func (s *Site) withFrozenNodes(done impact) impact {
-	if !done.atNodes {
-		return done
-	}
-	freeze := s.api.Reader.View().Freeze()
-	nodes := slices.Clone(freeze.Others)
-	if freeze.Node != nil {
-		nodes = append(nodes, s.node)
-	}
-	if len(nodes) > 0 {
-		done.Text += "However, the answers of " + humanize.Names(nodes, namesInRow) + " stay frozen until you run `rota thaw --here` there. "
-		done.trouble = true
-	}
-	return done
-}
-
-// isAnsweredByNodes reports whether rota's own name servers answer for a service.
-func (s *Site) isAnsweredByNodes(service string) bool {
+// obstacles returns why the answer of a service cannot reach its clients, for impact.warn.
+func (s *Site) obstacles(service string) []string {
 	name, _ := rota.ParseName(service) // a wrong name has no service
-	svc := s.api.Reader.View().State.Service(name)
-	return svc != nil && slices.Contains(svc.Publish, rota.Embedded)
+	v := s.api.Reader.View()
+	if svc := v.State.Service(name); svc != nil {
+		return status.ObstacleTexts([]status.Delivery{v.Delivery(svc)})
+	}
+	return nil
 }
 
 // digest stands for a text in a form, because the text may be long or contain a secret.
@@ -252,55 +240,4 @@ func (s *Site) withForecast(r *http.Request, preview *outcome) *outcome {
 		preview.Forecast = s.simulate(r, *preview.whatIf)
 	}
 	return preview
-}
-
-const replyParameter = "reply"
-
-// redirectToReply sends the browser to the page of the form, which then shows the reply. The reply has its time,
-// because it may stay while the rest of the page is updated.
-func (s *Site) redirectToReply(w http.ResponseWriter, r *http.Request, done impact) {
-	at := s.now().In(zoneOf(r)).Format("15:04:05 MST")
-	query := r.URL.Query()
-	query.Set(replyParameter, s.replies.put(&notice{Bad: done.trouble, Text: at + ": " + strings.TrimSpace(done.Text)}))
-	to := url.URL{Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: query.Encode()}
-	placeOf(r).redirect(w, to.RequestURI())
-}
-
-// replies keeps the latest replies until their browsers have followed the redirect. The address has only a random key,
-// so that nobody can put words on the page with a link.
-type replies struct {
-	mu      sync.Mutex
-	waiting []keptReply
-}
-
-type keptReply struct {
-	key    string
-	notice *notice
-}
-
-const mostRepliesKept = 100
-
-func (l *replies) put(n *notice) (key string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.waiting) == mostRepliesKept {
-		l.waiting = slices.Delete(l.waiting, 0, 1)
-	}
-	key = rand.Text()
-	l.waiting = append(l.waiting, keptReply{key, n})
-	return key
-}
-
-// take returns the reply that a request names, or nil. Each reply is shown once.
-func (l *replies) take(r *http.Request) *notice {
-	key := r.URL.Query().Get(replyParameter)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	i := slices.IndexFunc(l.waiting, func(x keptReply) bool { return x.key == key })
-	if i < 0 {
-		return nil
-	}
-	n := l.waiting[i].notice
-	l.waiting = slices.Delete(l.waiting, i, i+1)
-	return n
 }

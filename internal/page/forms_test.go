@@ -282,10 +282,11 @@ func TestEveryForm(t *testing.T) {
 			d.troubles = []rota.Trouble{{Kind: rota.TroubleFrozen, Node: "fra"}}
 			_, notice := d.send(c.path, form)
 			if c.name == "freeze" || c.name == "release" { // that node has nothing to follow
-				statustest.Mentions(t, notice, "good: ", "!However")
+				statustest.Mentions(t, notice, "good: ", "!stay frozen")
 				return
 			}
-			statustest.Mentions(t, notice, "bad: ", c.says, ". However, the answers of fra stay frozen")
+			says := strings.Replace(c.says, answersNow.written, answersNow.wanted, 1)
+			statustest.Mentions(t, notice, "bad: ", says, "answers of fra stay frozen")
 		})
 		t.Run(c.name+"/repeated", func(t *testing.T) {
 			d, form := c.fill(t)

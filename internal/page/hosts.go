@@ -42,30 +42,35 @@ func hostOf(e *rota.Endpoint) string {
 // hostList is the page with all sites and hosts.
 type hostList struct {
 	Query        string
+	Nothing      string // why there may be no rows
 	Sites, Hosts []*groupRow
 	More         pageLink
 }
 
 func (s *Site) hosts(w http.ResponseWriter, r *http.Request) {
-	f, st := s.frame(r, "/hosts"), s.api.Reader.View().State
-	p := &hostList{Query: r.FormValue("q")}
-	words := newWords(st, p.Query)
+	f, v := s.frame(r, "/hosts"), s.api.Reader.View()
+	st, p := v.State, &hostList{Query: r.FormValue("q"), Nothing: "No host matches."}
+	wanted, rest, err := cutHealth(p.Query)
+	if err != nil {
+		p.Nothing = capitalized(err.Error()) + "."
+	}
+	words := newWords(st, strings.Join(rest, " "))
 	hosts, sites := groupRows{}, groupRows{}
 	for svc := range st.ServiceList().All() {
 		sel := st.Selection(svc.Name)
 		for i := range svc.Endpoints {
 			e := &svc.Endpoints[i]
 			var t tally
-			t.add(st, svc, sel, e, f.Now)
-			found := allWords(words, func(w *word) bool { return w.findsEndpoint(svc.Name, e) || w.isInText(e.Site) })
+			t.add(v, svc, sel, e)
+			found := err == nil && allWords(words, func(w *word) bool { return w.findsEndpoint(svc.Name, e) || w.isInText(e.Site) })
 			hosts.add(hostOf(e), svc, e, t).keepIf(found)
 			if e.Site != "" {
 				sites.add(e.Site, svc, e, t).keepIf(found)
 			}
 		}
 	}
-	p.Sites = sites.kept().sorted()
-	p.Hosts, p.More = onePage(r, hosts.kept().sorted(), "more host")
+	p.Sites = sites.kept(wanted).sorted()
+	p.Hosts, p.More = onePage(r, hosts.kept(wanted).sorted(), "more host")
 	f.Title, f.Static = "Hosts and sites", st.ServiceList().Len() > manyServices
 	s.render(w, r, f, hostsPage(f, p))
 }
@@ -86,10 +91,16 @@ func onePage[T any](r *http.Request, all []T, what string) (rows []T, next pageL
 }
 
 // tally counts the states of some endpoints. Each endpoint is in at most one of the counts after all.
-type tally struct{ all, up, down, out, unknown int }
+type tally struct {
+	all, up, down, out, unknown int
+
+	// Of those that are taken out, the DNS keeps some, is about to drop some, and was not read for others.
+	kept, leaving, unread int
+}
 
 // add counts an endpoint of a service. sel is the selection of the service, or nil.
-func (t *tally) add(st *state.State, svc *rota.Service, sel *selection.Selection, e *rota.Endpoint, now time.Time) {
+func (t *tally) add(v *status.View, svc *rota.Service, sel *selection.Selection, e *rota.Endpoint) {
+	st, now := v.State, v.Now
 	t.all++
 	if sel == nil || sel.Candidate(e.Address) == nil {
 		t.unknown++
@@ -105,7 +116,7 @@ func (t *tally) add(st *state.State, svc *rota.Service, sel *selection.Selection
 	takenOut := st.IsActive(override, now) && override.Action != rota.ActionForceUp
 	switch {
 	case takenOut || candidate.Health == rota.Draining:
-		t.out++
+		t.addTakenOut(v, svc, e, candidate.Serves())
 	case st.ExpectationOf(svc, sel).Down(&candidate):
 	case candidate.Health == rota.Down:
 		t.down++
@@ -116,12 +127,29 @@ func (t *tally) add(st *state.State, svc *rota.Service, sel *selection.Selection
 	}
 }
 
+// addTakenOut counts an endpoint that is meant to get no clients. serves says whether rota uses it all the same.
+func (t *tally) addTakenOut(v *status.View, svc *rota.Service, e *rota.Endpoint, serves bool) {
+	t.out++
+	switch inDNS := v.InDNS(svc)(e); {
+	case inDNS == status.InDNSNo:
+	case serves, inDNS == status.InDNSYes && v.Delivery(svc).Obstacle != "":
+		t.kept++
+	case inDNS == status.InDNSYes:
+		t.leaving++
+	default:
+		t.unread++
+	}
+}
+
 func (t *tally) include(o tally) {
 	t.all += o.all
 	t.up += o.up
 	t.down += o.down
 	t.out += o.out
 	t.unknown += o.unknown
+	t.kept += o.kept
+	t.leaving += o.leaving
+	t.unread += o.unread
 }
 
 func (t tally) look() look {
@@ -130,6 +158,10 @@ func (t tally) look() look {
 		return lookDown
 	case t.down > 0:
 		return lookPart
+	case t.kept > 0:
+		return lookPart.as("still in the DNS")
+	case t.out == t.all && t.leaving+t.unread > 0:
+		return lookDraining.as("meant to be out")
 	case t.out == t.all:
 		return lookDraining.as("taken out")
 	case t.out > 0:
@@ -140,6 +172,23 @@ func (t tally) look() look {
 		return lookUnknown.as("down, as expected")
 	}
 	return lookUp
+}
+
+// health returns the words after `health:` that find a row with the look of the tally.
+func (t tally) health() []string {
+	switch l := t.look(); {
+	case l == lookUp:
+		return []string{healthUp}
+	case l == lookDown:
+		return []string{healthDown, healthBad}
+	case l == lookPart:
+		return []string{healthDegraded, healthBad}
+	case t.kept > 0:
+		return []string{healthBad}
+	case t.out == 0 && t.unknown > 0:
+		return []string{healthWarmup, healthBad}
+	}
+	return nil
 }
 
 // groupRow is a host or a site in a list.
@@ -177,8 +226,8 @@ func (g groupRows) add(name string, svc *rota.Service, e *rota.Endpoint, t tally
 }
 
 // kept removes the rows that the filter has not found.
-func (g groupRows) kept() groupRows {
-	maps.DeleteFunc(g, func(_ string, row *groupRow) bool { return !row.found })
+func (g groupRows) kept(wanted healthFilter) groupRows {
+	maps.DeleteFunc(g, func(_ string, row *groupRow) bool { return !row.found || !wanted.finds(row.health()...) })
 	return g
 }
 
@@ -205,10 +254,10 @@ type group struct {
 	tally
 	Period    period
 	Names     int
-	Unspared  int // names that have no other endpoint that is up and in service
-	spareOut  int // those of them that have another endpoint that is taken out
-	lost      int // those of them whose endpoints here are all down
-	answering int // endpoints that are in an answer
+	Unspared  int               // names that have no other endpoint that is up and in service
+	spareOut  int               // those of them that have another endpoint that is taken out
+	lost      int               // those of them whose endpoints here are all down
+	obstacles []status.Delivery // of the names whose DNS keeps an endpoint that is taken out
 	Rows      []dependent
 	Failed    []failedCheck // the first ones, of the rows that are shown
 	More      pageLink
@@ -254,12 +303,8 @@ func groupOf(r *http.Request) *group {
 }
 
 func (s *Site) group(w http.ResponseWriter, r *http.Request) {
-	p := groupOf(r)
-	p.Notice = s.replies.take(r)
-	s.showGroup(w, r, p, http.StatusOK)
-}
-
-func (s *Site) showGroup(w http.ResponseWriter, r *http.Request, p *group, code int) {
+	p, sent := groupOf(r), s.replies.take(r)
+	p.Notice, p.Preview = sent.notice, sent.preview
 	f, v := s.frame(r, "/hosts"), s.api.Reader.View()
 	ids, err := v.State.Matcher().Match(p.Match)
 	if err != nil {
@@ -267,25 +312,26 @@ func (s *Site) showGroup(w http.ResponseWriter, r *http.Request, p *group, code 
 		return
 	}
 	p.Period = s.nodePeriod(r, f.Now)
-	p.Rows, p.More = onePage(r, p.count(v.State, ids, f.Now), "more name")
+	p.Rows, p.More = onePage(r, p.count(v, ids), "more name")
 	for i := range p.Rows {
 		s.describeDependent(v, &p.Rows[i], p.Period)
 		p.noteFailures(v.State, &p.Rows[i])
 	}
 	f.Static = v.State.ServiceList().Len() > manyServices
 	// A node runs one simulation at a time, so a page that updates itself must not delay the preview of an order.
-	openedByReader := r.Method == http.MethodGet && r.Header.Get("Rota-Update") == ""
+	openedByReader := sent.form == nil && r.Header.Get("Rota-Update") == ""
 	maySimulate := !f.Static && auth.AccessKnown.Allows(f.Caller.Role)
 	if openedByReader && maySimulate && !p.isDown() {
 		p.Forecast = s.simulate(r, api.WhatIfRequest{If: []string{p.failure()}})
 	}
 	h := p.heading()
 	f.Title, f.Icon = h.Title, h.Look.Icon
-	s.renderStatus(w, r, f, groupPage(f, h, p), code)
+	s.renderStatus(w, r, f, groupPage(f, h, p), sent.status)
 }
 
 // count adds up the endpoints of the group, which are sorted. It returns their names, those that need attention first.
-func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (names []dependent) {
+func (p *group) count(v *status.View, ids []rota.EndpointID) (names []dependent) {
+	st, now := v.State, v.Now
 	for i, id := range ids {
 		if i == 0 || ids[i-1].Service != id.Service {
 			names = append(names, dependent{name: id.Service})
@@ -302,7 +348,7 @@ func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (na
 		for j := range svc.Endpoints {
 			e := &svc.Endpoints[j]
 			var t tally
-			t.add(st, svc, sel, e, now)
+			t.add(v, svc, sel, e)
 			if !d.has(e.Address) {
 				if e.Address.Is4() || !servesIPv4 { // many clients cannot use an IPv6 address instead
 					d.Others.include(t)
@@ -310,7 +356,6 @@ func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (na
 				continue
 			}
 			d.Here.include(t)
-			p.answering += rota.OneIf(isAnswered(sel, e.Address))
 			if p.Kind == "site" {
 				related.add(hostOf(e), svc, e, t)
 			} else if e.Site != "" {
@@ -318,6 +363,9 @@ func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (na
 			}
 		}
 		p.include(d.Here)
+		if d.Here.kept > 0 {
+			p.obstacles = append(p.obstacles, v.Delivery(svc))
+		}
 		p.Unspared += rota.OneIf(d.Others.up == 0)
 		p.spareOut += rota.OneIf(d.Others.up == 0 && d.Others.out > 0)
 		p.lost += rota.OneIf(d.Others.up == 0 && d.Here.down == d.Here.all)
@@ -327,14 +375,6 @@ func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (na
 		return cmp.Or(a.Here.compare(b.Here), min(a.Others.up, 1)-min(b.Others.up, 1), cmp.Compare(a.name, b.name))
 	})
 	return names
-}
-
-func isAnswered(sel *selection.Selection, a netip.Addr) bool {
-	if sel == nil {
-		return false
-	}
-	candidate := sel.Candidate(a)
-	return candidate != nil && candidate.Serves()
 }
 
 func (d *dependent) has(a netip.Addr) bool {
@@ -429,26 +469,13 @@ func (s *Site) describeDependent(v *status.View, d *dependent, in period) {
 	d.Past = newBars(worst, in)
 }
 
-const mayBeInDNS = "may be in the DNS"
-
-// answeredText says whether clients get one of these endpoints. It goes by the DNS, which may lag behind rota's choice.
+// answeredText says whether clients get one of these endpoints.
 func answeredText(endpoints []status.EndpointView) string {
-	out := "not in the answer"
-	for _, e := range endpoints {
-		if e.MayBeInDNS() {
-			out = mayBeInDNS
-		}
-		for _, at := range e.Published {
-			switch {
-			case at.State == "in":
-				return "in the answer"
-			case !e.InAnswer:
-				return "still in the DNS"
-			}
-			out = "chosen for the answer"
-		}
-	}
-	return out
+	order := []status.InDNS{status.InDNSYes, status.InDNSUnknown, status.InDNSNo}
+	likeliest := slices.MinFunc(endpoints, func(a, b status.EndpointView) int {
+		return slices.Index(order, a.InDNS) - slices.Index(order, b.InDNS)
+	})
+	return likeliest.InDNSText()
 }
 
 // failure returns the step of a simulation in which the group fails.
@@ -456,11 +483,23 @@ func (p *group) failure() string { return "down " + stepTarget(p.Match) }
 
 func (p *group) heading() heading {
 	h := heading{Look: p.look(), Title: p.Name + " is " + p.look().Word}
-	if p.out == p.all && p.answering > 0 { // "taken out" alone would invite a reboot
-		h.Title = p.Name + " still gets clients, although it is taken out"
-		h.Tone = toneWarn
+	h.Text = p.sparesText()
+	switch isOut := p.out == p.all; { // "taken out" invites a reboot, so it needs the word of the DNS
+	case p.kept > 0 && (isOut || p.down == 0):
+		h.Title, h.Tone = p.Name+" still gets clients, although it is taken out", toneWarn
+		if !isOut {
+			h.Title = p.Name + " still gets clients of names from which it is taken out"
+		}
+		for _, warning := range status.ObstacleTexts(p.obstacles) {
+			h.Text = capitalized(warning) + ". " + h.Text
+		}
+	case isOut && p.leaving > 0:
+		h.Title, h.Tone = "rota is taking "+p.Name+" out of the DNS", toneUnsure
+	case isOut && p.unread > 0:
+		h.Title, h.Tone = "rota wants "+p.Name+" out of the DNS", toneUnsure
+		h.Text = "This node does not know whether every DNS has followed. `rota drain --wait` waits for that. " + h.Text
 	}
-	if p.Kind == "site" {
+	if p.Kind == "site" && strings.HasPrefix(h.Title, p.Name) {
 		h.Title = capitalized(h.Title)
 	}
 	if p.lost > 0 {
@@ -469,7 +508,6 @@ func (p *group) heading() heading {
 		h.Tone = toneWarn
 	}
 	h.Sums = []sum{{"names", strconv.Itoa(p.Names)}, {"endpoints up", of(p.up, p.all)}}
-	h.Text = p.sparesText()
 	return h
 }
 

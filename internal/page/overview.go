@@ -206,16 +206,10 @@ func nameServerProblems(all []status.Problem) func(*status.ServiceView) bool {
 
 // filter selects services, such as `health:down site:ams shop`. All terms have to match.
 type filter struct {
-	states []string // of services, as in the API; empty: all
+	health healthFilter
 	site   string
 	labels []string // KEY=VALUE
 	words  []*word
-}
-
-// healthWords are the words for the states of a service that a filter may have after `health:`.
-var healthWords = map[string][]string{
-	"up": {"up"}, "partly": {"degraded"}, "degraded": {"degraded"}, "down": {"down", "empty"}, "panic": {"panic"},
-	"warmup": {"warmup"}, "starting": {"warmup"}, "disabled": {"disabled"}, "bad": {"panic", "down", "empty", "degraded", "warmup"},
 }
 
 // filtered returns the services that a filter selects: the worst first, then by name.
@@ -226,18 +220,19 @@ func (s *Site) filtered(ctx context.Context, query string, summary *status.Summa
 	}
 	type rank struct {
 		level    status.Level
+		gets     status.Gets
 		impact   status.Impact
 		severity int
 	}
 	names := map[rank][]rota.Name{}
 	for i := range summary.Services {
 		x := &summary.Services[i]
-		r := rank{x.Level, min(summary.Impacts[x.Service], status.ImpactUpdating), x.Severity()} // the other impacts need no attention
+		r := rank{x.Level, x.Served.Gets, min(summary.Impacts[x.Service], status.ImpactUpdating), x.Severity()} // the other impacts need no attention
 		names[r] = append(append(names[r], rota.Name(x.Service+".")), summary.Unlisted[x.Service]...)
 	}
 	var out []rota.Name
 	for _, r := range slices.SortedFunc(maps.Keys(names), func(a, b rank) int {
-		return cmp.Or(a.level.Compare(b.level), cmp.Compare(a.impact, b.impact), cmp.Compare(a.severity, b.severity))
+		return cmp.Or(a.level.Compare(b.level), a.gets.Compare(b.gets), cmp.Compare(a.impact, b.impact), cmp.Compare(a.severity, b.severity))
 	}) {
 		slices.SortFunc(names[r], func(a, b rota.Name) int { return cmp.Compare(a.Short(), b.Short()) })
 		out = append(out, names[r]...)
@@ -292,15 +287,14 @@ func parseFilter(st *state.State, text string) (filter, error) {
 	if utf8.RuneCountInString(text) > maxFilter {
 		return filter{}, fmt.Errorf("the filter is too long: use at most %d characters", maxFilter)
 	}
-	for _, term := range strings.Fields(text) {
+	health, terms, err := cutHealth(text)
+	if err != nil {
+		return f, err
+	}
+	f.health = health
+	for _, term := range terms {
 		key, value, ok := strings.Cut(term, ":")
 		switch key = strings.ToLower(key); {
-		case ok && key == "health":
-			states, known := healthWords[strings.ToLower(value)]
-			if !known {
-				return f, fmt.Errorf("health:%s is unknown: use up, degraded, down, panic, warmup, disabled or bad", value)
-			}
-			f.states = append(f.states, states...)
 		case ok && key == "site":
 			if f.site != "" {
 				return f, fmt.Errorf("the filter can name only one site")
@@ -329,32 +323,37 @@ func (f filter) input() *api.FilterInput {
 
 // matches applies the rest of the filter. Of x, it reads only the state.
 func (f filter) matches(st *state.State, svc *rota.Service, x *status.ServiceView) bool {
-	states := statesOf(x)
-	isWanted := func(state string) bool { return slices.Contains(f.states, state) }
-	if len(f.states) > 0 && !slices.ContainsFunc(states, isWanted) {
-		return false
-	}
-	return allWords(f.words, func(w *word) bool {
-		return slices.ContainsFunc(states, w.isInText) || w.isInText(x.Label()) || w.findsService(st, svc)
+	return f.health.finds(healthOf(x)...) && allWords(f.words, func(w *word) bool {
+		return w.isInText(x.Label()) || w.findsService(st, svc)
 	})
 }
 
-// statesOf returns the states under which a filter finds a service. The status follows from the endpoints, but clients
-// can fail beside a healthy endpoint, for example while a DNS refuses the failover. The service then counts as down.
-func statesOf(x *status.ServiceView) []string {
-	switch {
-	case !x.Served.Gets.IsOutage():
-		return []string{x.Status}
-	case x.Status == "up":
-		return []string{"down"}
+// healthOf returns the words after `health:` that find a service. Like the word in its row, they follow from what its
+// clients get. A row that is not green is bad, even if its word is "up".
+func healthOf(x *status.ServiceView) []string {
+	word := healthOfClients[x.Served.Gets]
+	if x.Label() == healthDisabled {
+		word = healthDisabled
 	}
-	return []string{x.Status, "down"}
+	out := []string{word}
+	if x.Status == healthPanic {
+		out = append(out, healthPanic)
+	}
+	if word != healthUp && word != healthDisabled || levelLook(x.Level) != lookUp {
+		out = append(out, healthBad)
+	}
+	return out
 }
 
-// findsService searches the name, the zone, the publishers and the endpoints of a service. It also searches the answer,
+var healthOfClients = map[status.Gets]string{
+	status.GetsPlanned: healthUp, status.GetsUnknown: healthWarmup, status.GetsFewer: healthDegraded,
+	status.GetsStandby: healthDegraded, status.GetsSomeDead: healthDown, status.GetsNothing: healthDown,
+}
+
+// findsService searches the name, the zone and the endpoints of a service. It also searches the answer,
 // which may be a fallback.
 func (w *word) findsService(st *state.State, svc *rota.Service) bool {
-	if w.isInName(svc.Name) || w.isInName(svc.Zone) || slices.ContainsFunc(svc.Publish, w.isInText) {
+	if w.isInName(svc.Name) || w.isInName(svc.Zone) {
 		return true
 	}
 	for i := range svc.Endpoints {

@@ -100,11 +100,11 @@ type stripKey struct {
 }
 
 func (s *Site) service(w http.ResponseWriter, r *http.Request) {
-	s.showService(w, r, &service{Notice: s.replies.take(r)}, http.StatusOK)
-}
-
-// showService shows the page of the service in the path, with what an action has put into p.
-func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, status int) {
+	sent := s.replies.take(r)
+	p := &service{Notice: sent.notice, Preview: sent.preview}
+	if sent.form != nil {
+		p.AskedFailover, p.AskedShift = failoverOf(r), shiftFormOf(r)
+	}
 	f := s.frame(r, "/")
 	d, err := s.serviceData(r, f.Now)
 	switch {
@@ -136,7 +136,7 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 	p.Availability.Days = newDays(s.history.Days(name))
 	s.askClient(r, p, &d.detail.Service)
 	f.Title, f.Icon = p.Heading.Title, p.Heading.Look.Icon
-	s.renderStatus(w, r, f, servicePage(f, p), status)
+	s.renderStatus(w, r, f, servicePage(f, p), sent.status)
 }
 
 func (s *Site) serviceData(r *http.Request, now time.Time) (*serviceData, error) {
@@ -200,8 +200,8 @@ func (p *service) fill(d *serviceData) {
 	p.Problems = newProblemList(withoutOwnSections(d.summary))
 	p.Readiness = serviceReadiness(d.detail.Failover)
 	p.Decide = decideText(d.vantages)
-	p.Balancing, p.Failover = newBalancing(d.detail, d.checkLines), newFailover(d.detail, d.overrides)
-	if i := slices.IndexFunc(d.summary.Problems, isWaitingFailback); i >= 0 { // its text also warns of a strict failback
+	p.Balancing, p.Failover = newBalancing(d.detail, d.checkLines, d.overrides), newFailover(d.detail, d.overrides)
+	if i := slices.IndexFunc(d.summary.Problems, isWaitingFailback); i >= 0 {
 		p.Failover.Held, p.Failover.Since = d.summary.Problems[i].Text, d.summary.Problems[i].Since
 	}
 	for _, i := range balancingOrder(d.detail.Members) {
@@ -245,6 +245,9 @@ func clientsGet(x *status.ServiceView) string {
 	}
 	if len(x.Untouched) > 0 { // Answer has addresses that the DNS may lack
 		return "Clients get " + status.WithUntouched(humanize.Few(x.Clients, ", "), x.Untouched) + "."
+	}
+	if x.Blocked != "" || x.ClientsUnknown() {
+		return status.WantedText(cmp.Or(humanize.Few(x.Answered(), ", "), "no address")) + "."
 	}
 	return "Clients get " + cmp.Or(humanize.Few(x.Answered(), ", "), "no address") + status.ByPlace(x.Place, x.Answer) + "."
 }
@@ -355,18 +358,16 @@ func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
 		out.Alias = e.Name
 	}
 	switch {
-	case e.MayBeInDNS():
-		out.Note = mayBeInDNS
-	case e.Omitted:
+	case e.Omitted && e.InDNS != status.InDNSYes:
 		out.Note = "left out by max_records"
 	case e.Alias && !e.InAnswer && slices.Contains(d.detail.Service.Answer, e.Name):
 		out.Note = "its alias is still in the answer"
-	case e.InAnswer && e.Verdict == rota.Down:
-		out.Note = "still in the answer"
 	case !e.InAnswer && getsSpill(d.detail.Balancing, e):
 		out.Note = "only for clients of an overloaded site"
-	case !e.InAnswer:
-		out.Note = "not in the answer"
+	case !e.InAnswer || e.InDNS != status.InDNSYes:
+		out.Note = e.InDNSText()
+	case e.Verdict == rota.Down:
+		out.Note = "still in the answer"
 	}
 	for _, v := range d.votes(e.Endpoint) {
 		strip := d.strip(e.Endpoint, v.Vantage)

@@ -133,7 +133,9 @@ func (s *Site) shift(r *http.Request) (impact, error) {
 		return impact{}, err
 	}
 	said := "The shift has started: " + reply.Shift.Text + ". " + consequencesText(reply.Consequences)
-	return impact{Text: said, atNodes: s.isAnsweredByNodes(reply.Service)}, nil
+	done := impact{Text: said}
+	done.warn(s.obstacles(reply.Service))
+	return done, nil
 }
 
 // lastShift returns the running or last shift of a service, or nil.
@@ -170,7 +172,7 @@ func (s *Site) endShift(r *http.Request) (impact, error) {
 	done := impact{Text: "No shift was running. ", trouble: len(reply.Consequences) > 0}
 	if x.Runs() {
 		done.Text = "You have stopped " + shiftText(x) + ". "
-		done.atNodes = s.isAnsweredByNodes(service)
+		done.warn(s.obstacles(service))
 	} else if len(terms) > 0 {
 		done.Text = "You have dismissed the warning about " + shiftText(x) + ". "
 	}

@@ -191,5 +191,5 @@ func (x *Explained) IsUntouched() bool {
 	return len(x.Published) > 0 && !slices.ContainsFunc(x.Published, isTouched)
 }
 
-// MayBeInDNS reports whether rota cannot tell if clients get the endpoint, because its records are untouched.
-func (e *EndpointView) MayBeInDNS() bool { return e.Untouched && len(e.Published) == 0 }
+// MayBeInDNS reports whether clients may get the endpoint, although Published names no DNS.
+func (e *EndpointView) MayBeInDNS() bool { return e.InDNS == InDNSUnknown && len(e.Published) == 0 }

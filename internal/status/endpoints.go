@@ -32,6 +32,7 @@ type EndpointView struct {
 	Took      time.Duration     `json:"last_took_ns,omitempty" doc:"Duration of this node's last probe."`
 	Passed    time.Time         `json:"last_passed,omitzero" doc:"When this node's last probes of it began, if all were up; of several checks the one asked longest ago."`
 	InAnswer  bool              `json:"in_answer" doc:"Whether it may be answered now."`
+	InDNS     InDNS             `json:"in_dns" enum:"yes,no,unknown" doc:"Whether clients get it. yes: some DNS has it; no: every DNS lacks it; unknown: this node has not read some DNS, or another node is frozen."`
 	Omitted   bool              `json:"omitted,omitempty" doc:"It is in the answer, but no DNS gets it, because of the max_records of the publishers."`
 	Published []PublishedIn     `json:"published" nullable:"false"`
 	Untouched bool              `json:"untouched,omitempty" doc:"The publishers neither write nor read the records of its address family, so their DNS may have it although published does not say so."`
@@ -83,9 +84,11 @@ func (v *View) Endpoints(svc *rota.Service, wanted func(*rota.Endpoint) bool) []
 	out := []EndpointView{}
 	warming := endpointsInWarmup(v.State.Selection(svc.Name))
 	cuts := sync.OnceValue(func() AnswerCuts { return v.cutsOf(svc) }) // a search matches no endpoint of most services
+	inDNS := sync.OnceValue(func() func(*rota.Endpoint) InDNS { return v.InDNS(svc) })
 	for i := range svc.Endpoints {
 		if e := &svc.Endpoints[i]; wanted(e) {
 			view := v.endpoint(svc, e, cuts())
+			view.InDNS = inDNS()(e)
 			view.Untouched = warming[e.Address] && svc.PublishesElsewhere()
 			out = append(out, view)
 		}
@@ -208,34 +211,45 @@ func (v *View) published(svc *rota.Service, m *selection.Candidate, sel *selecti
 	quiet := family.Mode == selection.ModeWarmup || family.Mode == selection.ModeAbsent
 	for _, name := range svc.Publish {
 		if name == rota.Embedded {
-			if m.Serves() || aliasServes(sel, m.Alias) {
-				out = append(out, PublishedIn{name, "in"})
+			own := v.ownOutlet(svc)
+			if state := publishedState(own.hasEndpoint(sel, m), isAnswered(sel, m)); state != "" {
+				out = append(out, PublishedIn{name, state})
 			}
 			continue
 		}
 		z := v.Publishers.zoneOf(name, svc)
 		wanted := !quiet && v.wantedAt(name, z, sel, m) && !cuts.omitsAt(name, data)
 		switch {
-		case z == nil || z.Read.IsZero():
+		case z == nil || z.Read.IsZero() || !v.ReadsDNS(name):
 			if wanted {
 				out = append(out, PublishedIn{name, "unread"})
 			}
 		default:
 			there := slices.ContainsFunc(z.recordsOf(svc.Name), func(s rota.RRset) bool { return s.Type == t && slices.Contains(s.Data, data) })
 			held := slices.ContainsFunc(z.HeldOf(svc.Name), func(h rota.HeldChange) bool { return h.Change.Key().Type == t })
-			switch {
-			case held && wanted != there:
-				out = append(out, PublishedIn{name, "held"})
-			case there && (wanted || quiet):
-				out = append(out, PublishedIn{name, "in"})
-			case there:
-				out = append(out, PublishedIn{name, "leaving"})
-			case wanted:
-				out = append(out, PublishedIn{name, "pending"})
+			state := publishedState(there, wanted || there && quiet)
+			if held && wanted != there {
+				state = "held"
+			}
+			if state != "" {
+				out = append(out, PublishedIn{name, state})
 			}
 		}
 	}
 	return out
+}
+
+// publishedState returns PublishedIn.State for a DNS that was read, or "" if it neither has nor needs the endpoint.
+func publishedState(there, wanted bool) string {
+	switch {
+	case there && wanted:
+		return "in"
+	case there:
+		return "leaving"
+	case wanted:
+		return "pending"
+	}
+	return ""
 }
 
 // wantedAt reports whether a publisher should have a candidate of all, the selection for all clients. z is its zone, or nil.

@@ -205,12 +205,12 @@ func (v *evidence) writePath(p *Problem, b *brokenPath) {
 	}
 }
 
-// movedText is moves as a sentence that begins with a space.
-func (in *situation) movedText(services ...serviceTrouble) string {
+// movedText says where the clients went, and whether they are about to return. Its sentences begin with a space.
+func (in *situation) movedText(services ...serviceTrouble) (out string) {
 	if text := in.moves(services...); text != "" {
-		return " " + sentence(text)
+		out = " " + sentence(text)
 	}
-	return ""
+	return out + in.pendingFailbackText(services)
 }
 
 // moves says where the clients of the failing sites went, or is empty. Of several services it describes the first one with places, because each costs a

@@ -239,7 +239,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 		}
 		p.addCause(fmt.Sprintf(form, p.Subject,
 			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), in.othersText(g))))
-		p.addText(in.oldAnswerSentence(g.services...))
+		p.addText(in.oldAnswerSentence(g.services...) + in.pendingFailbackText(g.services))
 		p.addSights(in.view.sights(first.Name, first.failing))
 		in.addRepeated(p, first.failing)
 	case len(first.failing) == 0:

@@ -70,6 +70,8 @@ type ServiceView struct {
 	ExpectedDown   int      `json:"expected_down,omitempty" doc:"Of those that are down, the ones that expect_up expects to be, such as replicas."`
 	Unexpected     []string `json:"unexpected,omitempty" doc:"Addresses that are up beyond expect_up, and so are not answered."`
 
+	PendingFailback *PendingFailback `json:"pending_failback,omitempty" doc:"With manual failback: the clients return as soon as the main server is up."`
+
 	Place           rota.Placement `json:"place,omitempty" enum:"nearest" doc:"Each client gets only the part of the answer that its site has."`
 	Sticky          bool           `json:"sticky,omitempty" doc:"Each network of clients gets one endpoint of the answer, and always the same."`
 	Wanted          []string       `json:"wanted,omitempty" doc:"With blocked: what that publisher should have, if it is only a part of the answer."`
@@ -159,6 +161,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 	written := v.isWrittenUnless(svc, out.Blocked)
 	out.Served = v.withReading(&t, written)
 	out.FailedOver = out.Served.IsOnStandby() && out.Served.Read && !sel.AwaitsFailback()
+	out.PendingFailback = v.pendingFailback(&t)
 	v.setNotes(&t, written, &out)
 	v.setPolicy(svc, sel, health, &out)
 	isReplica := replicas(v.State, svc, sel)
@@ -210,6 +213,9 @@ func (v *View) setNotes(t *serviceTrouble, written bool, out *ServiceView) {
 		note(lastResortText(s.Drained, s.Read))
 	case t.standbyServes() && sel.FailedOverTo() == 0: // otherwise failbackNote says it
 		note(standbyText("the service", t.isRead(written)))
+	}
+	if out.PendingFailback != nil {
+		note(out.PendingFailback.Text(out.Service))
 	}
 	if t.awaitsThaw() {
 		note("an endpoint is up again, but it cannot return to the answer until you run `rota thaw`")

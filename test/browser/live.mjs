@@ -37,12 +37,30 @@ const age = await embedded.evaluate(() => new Promise(resolve => {
 check(/^\d+ (s|min)$/.test(age), `an embedded page shows the age ${age}`);
 await embedded.close();
 
+// A dashboard has more frames than the browser has connections to one server.
+const dashboard = await context.newPage(), frames = 20;
+await dashboard.route("**/dashboard", route => route.fulfill({
+  contentType: "text/html", body: `<iframe src="/services/${name}?embed=1"></iframe>`.repeat(frames),
+}));
+await dashboard.goto(relay.origin + "/dashboard");
+const allFramesSay = text => Promise.all(dashboard.mainFrame().childFrames().map(frame => frame.locator("h1", {hasText: text}).waitFor({timeout: 20_000})));
+check(dashboard.frames().length == frames + 1, "the dashboard lacks frames");
+await allFramesSay(/works$/);
+
+// Setting the time zone keeps a filter that was typed since the page was loaded.
+await page.locator("#q").fill("s20");
+await page.locator("#zone [name=zone]").fill("Asia/Tokyo");
+await clickAndLoad(page.getByRole("button", {name: "Set", exact: true}));
+check(await page.locator("#q").inputValue() == "s20", "the time zone has removed the filter");
+
 // A link that has the focus keeps it, and does not keep its row from changing.
 const link = page.locator("#services").getByRole("link", {name}), row = page.locator("#services tr", {hasText: name});
 await link.focus();
 await ask("fail the main server");
 await row.getByText("127.0.0.23").waitFor();
 check(await hasFocus(link), "a link has lost the focus");
+await allFramesSay(/failed over|is down/);
+await dashboard.close();
 
 // So does a button. If it is gone, the focus does not move to the button that has taken its place.
 await clickAndLoad(link);
@@ -75,6 +93,19 @@ const submissions = await button("Drain it").evaluate(({form}) => {
   return [...before, submit()].join();
 });
 check(submissions == "true,false,true", `a restored page allows these submissions: ${submissions}`);
+
+// A long reason wraps on a phone, and Back leads from the reply to a page of rota.
+await page.reload();
+await page.setViewportSize({width: 375, height: 700});
+await clickAndLoad(button("Drain 127.0.0.21"));
+await page.getByLabel("Reason, for the event log").fill("x".repeat(200));
+await clickAndLoad(button("Drain it"));
+const wraps = await page.locator(".result").evaluate(reply => reply.scrollWidth <= reply.clientWidth);
+check(wraps, "a long reason runs off the screen");
+await page.goBack();
+await button("Bring it back").waitFor();
+await ask(`ready ${name}/127.0.0.21 --everyone`);
+await page.setViewportSize({width: 1440, height: 700});
 
 // Only the section with an edited form waits. The page says so, and catches up when the editing ends.
 await clickAndLoad(page.getByRole("link", {name: "Cluster", exact: true}));

@@ -127,7 +127,7 @@ func TestSecondPrimaryWaitsForAPerson(t *testing.T) {
 				db.wantClientsAt(fraServer)
 				statustest.Mentions(t, db.problems(), "outage down", "holds back the second primary "+stoServer, "may have old data",
 					"Repair the failed primary", "`rota failover db.example.test --reason", "!dead:", "!draining", "!promotion")
-				statustest.Mentions(t, loadPage(db.node, "/services/"+databaseName), "holds back the second primary", "Failover: not ready")
+				statustest.Mentions(t, db.node.Page("/services/"+databaseName), "holds back the second primary", "Failover: not ready")
 
 				_, err := db.failBack(databaseName)
 				db.Must(err)

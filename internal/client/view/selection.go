@@ -190,7 +190,7 @@ func (s *Selection) listedProblems() []status.Problem {
 // writeDrainAdvice suggests a drain if all selected endpoints have failed and are out of the answers.
 func (s *Selection) writeDrainAdvice(b *strings.Builder, match string, hints Hints) {
 	down := func(e status.EndpointView) bool {
-		return e.Verdict == rota.Down && !e.Expected && e.Override == nil && !e.InAnswer
+		return e.Verdict == rota.Down && !e.Expected && e.Override == nil && !e.InAnswer && e.InDNS != status.InDNSYes
 	}
 	if len(s.Endpoints) > 0 &&
 		!slices.ContainsFunc(s.Services, func(x status.ServiceView) bool { return len(x.Replaced) > 0 }) &&
@@ -245,10 +245,13 @@ func writeEndpoints(b *strings.Builder, endpoints []status.EndpointView, withSer
 	t.Write(b, withService, true)
 }
 
-// answeredCell says whether an endpoint is in the answer, unless rota leaves the records of its family untouched.
+// answeredCell says whether clients get an endpoint. If that is not known, it says whether rota wants them to.
 func answeredCell(e *status.EndpointView) string {
-	if e.MayBeInDNS() {
-		return "unknown"
+	switch {
+	case e.InDNS == status.InDNSYes, e.InDNS == status.InDNSNo:
+		return string(e.InDNS)
+	case e.InAnswer && !e.Omitted && !e.Untouched:
+		return "wanted"
 	}
-	return AnsweredText(e.InAnswer && !e.Omitted)
+	return string(status.InDNSUnknown)
 }

@@ -13,7 +13,7 @@
 //
 // # Files
 //
-//   - What all layouts share: main.go, cluster.go, node.go, process.go, client.go
+//   - What all layouts share: main.go, cluster.go, node.go, process.go, client.go, pages.go
 //   - The layouts: layout_machines.go, layout_loopback.go
 //   - The world around simulated machines: endpoints.go, dnsserver.go, receivers.go, faults.go, prometheus.go
 //   - Configurations and expectations that several tests share: setups.go, setups_loopback.go, expect.go

@@ -27,6 +27,16 @@
     button.addEventListener("click", () => { zone.value = ownZone; });
   }
 
+  // The page to which that form returns must have the filter that was typed since this page was loaded.
+  find("#zone")?.addEventListener("submit", e => {
+    const next = find("[name=next]", e.target), to = new URL(next.value, location.origin), typed = find("#q")?.value;
+    if (typed) to.searchParams.set("q", typed); else to.searchParams.delete("q");
+    next.value = to.pathname + to.search;
+  });
+
+  // A refused login is the answer to a form. This makes it an ordinary page, to which the browser can return.
+  history.replaceState(null, "", location.href);
+
   // The command below a preview follows the fields of its form.
   const shellWord = text => /^[\w.:/@%+=-]+$/.test(text) ? text : "'" + text.replaceAll("'", "'\\''") + "'";
   for (const word of all(".preview [data-field]")) {
@@ -141,7 +151,7 @@
   const slow = {title: "Outdated", text: "The update of this page takes long." + outdated};
   const refused = {title: "Signed out", text: "You have to sign in again to get updates." + outdated};
 
-  let stream = null;
+  let following = false, stream = null;
   let silence = 0; // seconds since rota was last heard
   let streamSilence = 0; // seconds since the stream's last message
   let waiting = 0; // seconds that the current load has taken
@@ -159,17 +169,17 @@
 
   const trouble = () => waiting >= slowAfter && silence < lostAfter ? slow : failure;
   const note = () => {
-    if (!stream) return "This page is not updated automatically, and may be outdated.";
+    if (!following) return "This page is not updated automatically, and may be outdated.";
     if (sessionEnded) return "Your browser session has ended. Sign in again to make changes.";
     return leftParts.some(isEdited) ? "A section is not updated while you edit its form." : "";
   };
   const set = (object, key, value) => { if (object[key] != value) object[key] = value; };
   const report = () => {
-    const alarm = stream && trouble(); // without a stream, the page cannot know whether the trouble lasts
+    const alarm = following && trouble(); // otherwise the page cannot know whether the trouble lasts
     set(find("#lost"), "textContent", alarm ? alarm.text : "");
     set(find("#note"), "textContent", note());
     set(document, "title", alarm ? alarm.title + " – rota" : shown.title);
-    set(icon, "href", stream && !alarm ? shown.icon : unknownIcon);
+    set(icon, "href", following && !alarm ? shown.icon : unknownIcon);
     document.body.classList.toggle("outdated", Boolean(trouble()));
   };
 
@@ -259,16 +269,19 @@
     const options = {cache: "no-store", redirect: "manual", signal: AbortSignal.timeout(lostAfter * 1000)};
     // A failure needs no report of its own: the silence goes on, and the next load finds the cause.
     const reply = await fetch(heartbeat, options).then(answer => answer.json()).catch(() => null);
-    if (stream && reply?.fingerprint) hear(reply.fingerprint);
+    if (following && reply?.fingerprint) hear(reply.fingerprint);
   };
 
-  // A page that nobody looks at needs no connection; browsers open only six to one server.
+  // Over plain HTTP, browsers open only six connections to a server, and each stream would keep one. So a page that nobody
+  // looks at has no stream. Neither has an embedded page, of which a dashboard may have dozens: it asks instead.
+  const polls = embedded != null, pollEvery = 2;
   const follow = () => {
     stream?.close();
     stream = null;
     silence = 0;
     streamSilence = 0;
-    if (!document.hidden && (!live || find("input", live).checked)) connect();
+    following = !document.hidden && (!live || find("input", live).checked);
+    if (following && !polls) connect();
     report();
   };
 
@@ -303,15 +316,15 @@
   setInterval(() => {
     seconds++;
     if (seconds % 5 == 0) updateAges();
-    if (!stream) return;
+    if (!following) return;
     silence++;
     streamSilence++;
     if (running) waiting++;
     if (silence >= lostAfter) failure = lost;
     // Only this connection may be dead, or rota or a proxy may refuse streams. Then the page goes on by single requests.
     const overdue = streamSilence - askAfter;
-    if (overdue >= 0 && overdue % beatEvery == 0) askForHeartbeat();
-    const isSilent = streamSilence % reconnectAfter == 0;
+    if (polls ? seconds % pollEvery == 0 : overdue >= 0 && overdue % beatEvery == 0) askForHeartbeat();
+    const isSilent = !polls && streamSilence % reconnectAfter == 0;
     if (isSilent) connect();
     const isDue = isSilent || seconds % secondsBetweenLoads() == 0 || leftParts.some(part => !isInUse(part));
     if (isDue && !running) refresh();

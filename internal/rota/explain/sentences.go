@@ -28,10 +28,11 @@ var sentences = [...]sentence{
 		switch {
 		case m.IsDroppedAsClosed():
 			return v.evidence(m, "down") + "; rota removes an address that accepts no connection, even in a panic"
-		case m.SiteLost && m.Unreachable:
-			return v.evidence(m, "down") + "; its site cannot be reached"
-		case m.SiteLost && !v.isUnready(m):
-			return v.evidence(m, "down") + "; its site fails a check that another site passes"
+		case !m.SiteLost || v.isAloneInSite(m):
+		case m.Unreachable:
+			return v.evidence(m, "down") + "; no endpoint of this name in its site can be reached"
+		case !v.isUnready(m):
+			return v.evidence(m, "down") + "; this name's endpoints in its site fail a check that another site passes"
 		}
 		return v.evidence(m, "down")
 	},
@@ -163,4 +164,13 @@ func (v *explainedService) isUnready(m selection.Candidate) bool {
 // surplusText says why an endpoint that is up beyond expect_up does not serve.
 func (v *explainedService) surplusText(m selection.Candidate) string {
 	return v.evidence(m, "up") + fmt.Sprintf(", but expect_up is %d, and that many endpoints already serve", v.Policy.ExpectUp)
+}
+
+// isAloneInSite reports whether the service has no other server in the site of an endpoint. Its failure then says nothing
+// about that site, in which the servers of other services may work.
+func (v *explainedService) isAloneInSite(m selection.Candidate) bool {
+	own := v.Endpoint(m.Address)
+	return own == nil || !slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool {
+		return e.Site == own.Site && e.Address != m.Address && e.Address.Is4() == m.Address.Is4()
+	})
 }

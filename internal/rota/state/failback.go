@@ -185,6 +185,15 @@ func (s *State) YieldedAt(n rota.Name) time.Time {
 	return yielded
 }
 
+// FailbackOrderedAt returns when a person ended the last failover of a service, or zero if nobody has. If the main server
+// was down then, the clients are still at the standby, and nothing holds them there.
+func (s *State) FailbackOrderedAt(n rota.Name) time.Time {
+	if last, waits := s.FailoverOf(n); waits || !s.isOver(last) || !s.YieldedAt(n).IsZero() {
+		return time.Time{}
+	}
+	return immutable.Value(s.lastOrders, Subject{Kind: subjectFailback, Service: n})
+}
+
 // yieldedServices yields the services for which YieldedAt may return a time.
 func (s *State) yieldedServices(yield func(rota.Name) bool) {
 	for on := range immutable.All(s.lastOrders) {
