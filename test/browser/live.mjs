@@ -100,7 +100,7 @@ await page.setViewportSize({width: 375, height: 700});
 await clickAndLoad(button("Drain 127.0.0.21"));
 await page.getByLabel("Reason, for the event log").fill("x".repeat(200));
 await clickAndLoad(button("Drain it"));
-const wraps = await page.locator(".result").evaluate(reply => reply.scrollWidth <= reply.clientWidth);
+const wraps = await page.locator("div.result").evaluate(reply => reply.scrollWidth <= reply.clientWidth);
 check(wraps, "a long reason runs off the screen");
 await page.goBack();
 await button("Bring it back").waitFor();
