@@ -15,7 +15,7 @@ const (
 	maxNames    = 20
 	maxEpisodes = 4
 	maxNotes    = 20
-	maxReason   = 300 // bytes, after which a row takes no further cause
+	maxReasons  = 3 // of a row
 )
 
 // entry is an incident as it is stored and sent to other nodes. Other releases read its JSON.

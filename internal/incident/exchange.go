@@ -1,7 +1,6 @@
 package incident
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -156,33 +155,39 @@ func (j *Journal) Follow(ask func(Request) (Reply, error), now time.Time) error 
 	return nil
 }
 
-// AddFirstProbes adds a follower's first failed probe to new incidents that have none: the leader's own probes may pass, as in a site without its uplink.
-// The next Follow tells the leader.
+// AddFirstProbes adds a follower's first failed probe to the new rows that have none. The leader's own probes may pass,
+// as in a site without its uplink. The next Follow tells the leader.
 func (j *Journal) AddFirstProbes(view func() *status.View, now time.Time) {
 	view = sync.OnceValue(view)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range j.entries {
-		if p := e.last(); e.isOpen() && e.ofEndpoints() && p.FirstProbe.IsZero() && now.Sub(p.Down) < settling {
-			e.addFirstProbe(view())
+		if e.isOpen() {
+			e.addFirstProbes(view, now)
 		}
 	}
 }
 
-func (e *entry) addFirstProbe(v *status.View) {
+func (e *entry) addFirstProbes(view func() *status.View, now time.Time) {
 	probed := map[*result]*result{}
 	for i := range e.Rows {
 		r := &e.Rows[i]
-		if probed[r.result] == nil && r.Episode.FirstProbe.IsZero() && len(r.failed) > 0 {
-			x := *r.result
+		isNew := r.isOpen() && now.Sub(r.Episode.Down) < settling
+		if !isNew || !r.Episode.FirstProbe.IsZero() || len(r.failed) == 0 {
+			continue
+		}
+		if probed[r.result] == nil {
+			x, v := *r.result, view()
 			if at := v.FirstFailedProbe(r.endpoint(r.failed[0]), x.Episode.Down); at.After(e.previousEnd()) {
 				x.Began, x.Episode.FirstProbe, x.Episode.ProbedBy = earlier(x.Began, at), stamp(at), v.Node()
-				e.last().FirstProbe, e.last().ProbedBy = earlier(e.last().FirstProbe, at), v.Node()
+				if p := e.last(); p.FirstProbe.IsZero() || stamp(at).Before(p.FirstProbe) {
+					p.FirstProbe, p.ProbedBy = stamp(at), v.Node()
+				}
 				e.changed()
 			}
 			probed[r.result] = &x
 		}
-		r.result = cmp.Or(probed[r.result], r.result)
+		r.result = probed[r.result]
 	}
 }
 

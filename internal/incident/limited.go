@@ -2,6 +2,7 @@ package incident
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
@@ -39,7 +40,7 @@ func (e *entry) privateEntry(r row) *entry {
 	p.Harm.Text, p.EndText = r.name+": clients may get a failing address, or no address.", "The problem is over."
 	out := &entry{
 		ID: e.ID, Title: r.name + " had a problem", Level: status.LevelWarning, Episodes: []episode{p},
-		Cause: cmp.Or(r.Reason, "A token that is not limited to names shows the cause."),
+		Cause: cmp.Or(strings.Join(r.Reasons, " "), "A token that is not limited to names shows the cause."),
 	}
 	if !p.Harm.From.IsZero() || p.Before.Impact == ImpactOutage {
 		out.Level = status.LevelOutage

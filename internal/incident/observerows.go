@@ -3,7 +3,6 @@ package incident
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
@@ -84,9 +83,7 @@ func (m *moment) followRow(e *entry, past *result, h status.Hit, lastLook time.T
 		m.observeEpisode(p, h.Faults, nil, e.previousEnd(), lastLook)
 		*p = p.withoutTexts()
 	}
-	if len(x.Reason) < maxReason && !strings.Contains(x.Reason, h.Cause) {
-		x.Reason = strings.TrimSpace(x.Reason + " " + h.Cause)
-	}
+	x.addReason(h.Cause)
 	return x
 }
 

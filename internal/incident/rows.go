@@ -21,8 +21,8 @@ type row struct {
 // A result is shared by all rows with the same past, so it must not be changed. It has no text that names a service.
 type result struct {
 	Began   time.Time `json:"began"`
-	Reason  string    `json:"reason,omitempty"`
-	Episode episode   `json:"episode"` // the last one, with the totals of the others
+	Reasons []string  `json:"reasons,omitempty"` // a sentence for each cause
+	Episode episode   `json:"episode"`           // the last one, with the totals of the others
 }
 
 // rows are sorted by name.
@@ -135,8 +135,15 @@ func (x result) merged(o result) *result {
 	case p.Unexamined:
 		*p = o.Episode
 	}
-	x.Began, x.Reason = earlier(x.Began, o.Began), max(x.Reason, o.Reason) // a reason only grows at its end
+	x.Began = earlier(x.Began, o.Began)
+	x.Reasons = slices.MaxFunc([][]string{x.Reasons, o.Reasons}, slices.Compare) // reasons are only added at the end
 	return &x
+}
+
+func (x *result) addReason(cause string) {
+	if cause != "" && len(x.Reasons) < maxReasons && !slices.Contains(x.Reasons, cause) {
+		x.Reasons = append(slices.Clip(x.Reasons), cause)
+	}
 }
 
 func (x *result) isAfter(o *result) bool {
@@ -201,7 +208,8 @@ func (e *entry) asRow(name string) row {
 	r := row{name: name, result: &result{Began: e.began(), Episode: e.last().withoutTexts()}}
 	for _, m := range e.Members {
 		if m.isEndpoint() { // the causes of other problems may name other services
-			r.failed, r.Reason = union(r.failed, []netip.Addr{m.Endpoint.Address}), e.Cause
+			r.failed = union(r.failed, []netip.Addr{m.Endpoint.Address})
+			r.addReason(e.Cause)
 		}
 	}
 	return r

@@ -63,12 +63,16 @@ func TestIncidentOutlivesRestartsAndLeaders(t *testing.T) {
 
 func TestIncidentThatTheLeaderDoesNotSee(t *testing.T) {
 	testhelp.Long(t)
-	nodetest.InModes(t, "three", onlyWWW, func(_ *testing.T, c *nodetest.Cluster, _ *nodetest.Node) {
+	// This name fails when the incident has its first failed probe already.
+	const slow = `  slow.lb.test: {endpoints: [192.0.2.1, 192.0.2.2], check: {type: tcp, port: 81, interval: 5s, fall: 5}, publish: dns}
+`
+	nodetest.InModes(t, "three", onlyWWW+slow, func(t *testing.T, c *nodetest.Cluster, _ *nodetest.Node) {
 		for _, m := range c.Leader().Others() {
 			c.SetStatus(rota.Down, m.Name+" "+nodetest.MainSite)
 		}
 		time.Sleep(time.Minute)
 		wantIncident(c, "The first probe fails, on node", "!on node "+c.Leader().Name, "!unknown", "!at least")
+		statustest.Mentions(t, c.Leader().Incidents("?service=slow.lb.test"), "The first probe fails", "!at least")
 	})
 }
 
