@@ -60,10 +60,6 @@ var ownSentences = []exception{
 		[]string{"node/unit/machine.go:variablesAdvice"},
 	},
 	{
-		"It does not show a person's reason twice. The search does not depend on rota's wording.",
-		[]string{"page/balancing_templ.go:endpointDetails"},
-	},
-	{
 		"They shorten a reason for another sentence. No decision and no level depends on them.",
 		[]string{"cmd/rota/explain.go:changeReasons", "rota/explain/explain.go:briefReason", "status/problems_votes.go:sentence"},
 	},

@@ -120,6 +120,7 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 			writeFailbacks(b, reply.Services)
 			writeLocalOrder(b, reply.Local)
 		})
+		warn(ui, status.FailbackWarnings(reply.Services))
 		return cmp.Or(err, refusalOfFailbacks(reply.Services))
 	})
 	return c

@@ -216,18 +216,22 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 // noteDelivery says on the standard error if a change cannot reach the clients, or else how to wait until it has.
 func noteDelivery(ui *console, cmd *cobra.Command, f format, reply api.OverrideReply) {
 	warnings := reply.Warnings()
-	for _, warning := range warnings {
-		ui.say("warning: %s", warning)
-	}
-	isUnderWay := reply.Event != 0 && slices.ContainsFunc(reply.DNS, func(d status.Delivery) bool { return !d.Written })
-	if len(warnings) > 0 || !isUnderWay || f != formatTable {
+	warn(ui, warnings)
+	underWay := slices.IndexFunc(reply.DNS, func(d status.Delivery) bool { return !d.Written })
+	if len(warnings) > 0 || underWay < 0 || reply.Event == 0 || f != formatTable {
 		return
 	}
 	switch wait := cmd.Flags().Lookup("wait"); {
 	case wait == nil:
-		ui.say("note: `%s` shows when the DNS has the change", ui.hints().Command("rota propagation "+text.ShellWord(reply.DNS[0].Service)))
+		ui.say("note: `%s` shows when the DNS has the change", ui.hints().Command("rota propagation "+text.ShellWord(reply.DNS[underWay].Service)))
 	case !wait.Changed:
 		ui.say("note: with --wait, the command returns only when the DNS has the change")
+	}
+}
+
+func warn(ui *console, warnings []string) {
+	for _, warning := range warnings {
+		ui.say("warning: %s", warning)
 	}
 }
 

@@ -134,6 +134,10 @@ func TestStatementsAboutClientsAgreeWithTheDNS(t *testing.T) {
 	freeze := func(m *nodetest.Node) {
 		m.Cluster.Must(m.Request("POST freeze", api.FreezeRequest{Reason: "x", Here: true}, nil))
 	}
+	refuse := func(c *nodetest.Cluster) {
+		c.Servers["bind"].Set(func() { c.Servers["bind"].Refuses[""] = errors.New("REFUSED") })
+		c.SetStatus(rota.Down, "192.0.2.3") // its write lets rota notice the refusal
+	}
 	situations := map[string]struct {
 		publisher   string
 		nodes       int
@@ -153,10 +157,13 @@ func TestStatementsAboutClientsAgreeWithTheDNS(t *testing.T) {
 			return c.AwaitLeader()
 		}, false, yes, no},
 		"DNS that refuses": {"bind", 1, func(c *nodetest.Cluster) *nodetest.Node {
-			c.Servers["bind"].Set(func() { c.Servers["bind"].Refuses[""] = errors.New("REFUSED") })
-			c.SetStatus(rota.Down, "192.0.2.3") // its write lets rota notice the refusal
+			refuse(c)
 			return c.AwaitLeader()
 		}, true, yes, yes},
+		"follower of a leader that is refused": {"bind", 3, func(c *nodetest.Cluster) *nodetest.Node {
+			refuse(c)
+			return c.AwaitFollower()
+		}, true, unknown, unknown},
 		"frozen node": {rota.Embedded, 3, func(c *nodetest.Cluster) *nodetest.Node {
 			m := c.AwaitFollower()
 			freeze(m)

@@ -377,7 +377,7 @@ func TestStatusAndExplainShowACut(t *testing.T) {
 			answer := strings.Join(all[:c.answered], " ")
 			checkTable := func(text string) {
 				t.Helper()
-				if got := strings.Count(text, " yes"); got != c.answered {
+				if got := strings.Count(text, " yes") + strings.Count(text, " wanted\n"); got != c.answered {
 					t.Errorf("%d endpoints are listed as answered, want %d:\n%s", got, c.answered, text)
 				}
 			}

@@ -96,7 +96,7 @@ func lengthOf(o *rota.Override) string {
 	switch {
 	case o.EndsWithServer: // nobody has chosen a duration
 		return preselectedLength(string(o.Action))
-	case length > day && length%day == 0:
+	case length > day && length%day == 0 && length != o.Action.DefaultDuration(): // which the form takes for no choice
 		return fmt.Sprintf("%dd", length/day)
 	case length%time.Hour == 0:
 		return fmt.Sprintf("%dh", length/time.Hour)

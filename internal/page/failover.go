@@ -202,9 +202,7 @@ func (s *Site) failback(r *http.Request) (impact, error) {
 	if err != nil {
 		return impact{}, err
 	}
-	done := impactOfFailback(reply)
-	done.warn(s.obstacles(r.PathValue("name")))
-	return done, nil
+	return impactOfFailback(reply), nil
 }
 
 // impactOfFailback has as its terms whether the clients move now or later.
@@ -216,5 +214,6 @@ func impactOfFailback(reply *api.FailbackReply) (out impact) {
 			out.terms = append(out.terms, x.Service+" "+x.Result)
 		}
 	}
+	out.warn(status.FailbackWarnings(reply.Services))
 	return out
 }

@@ -113,7 +113,7 @@ func TestFilterFindsServicesAndHosts(t *testing.T) {
 		{"example shop", "shop", ""},
 		{"www shop", "", ""},
 		{"degraded", "mail", ""},
-		{rota.Embedded + " www", "www", ""},
+		{rota.Embedded + " www", "", ""}, // no column shows the publisher
 		{"health:bad", "mail", web1},
 		{"health:up 192.0.2.1", "www", "192.0.2.1"},
 		{"health:down", "", ""},

@@ -130,9 +130,13 @@ func (t *tally) add(v *status.View, svc *rota.Service, sel *selection.Selection,
 // addTakenOut counts an endpoint that is meant to get no clients. serves says whether rota uses it all the same.
 func (t *tally) addTakenOut(v *status.View, svc *rota.Service, e *rota.Endpoint, serves bool) {
 	t.out++
+	staysInDNS := func() bool { // a written answer keeps an address whose alias serves through another address
+		d := v.Delivery(svc)
+		return d.Written || d.Obstacle != ""
+	}
 	switch inDNS := v.InDNS(svc)(e); {
 	case inDNS == status.InDNSNo:
-	case serves, inDNS == status.InDNSYes && v.Delivery(svc).Obstacle != "":
+	case serves, inDNS == status.InDNSYes && staysInDNS():
 		t.kept++
 	case inDNS == status.InDNSYes:
 		t.leaving++
@@ -363,7 +367,7 @@ func (p *group) count(v *status.View, ids []rota.EndpointID) (names []dependent)
 			}
 		}
 		p.include(d.Here)
-		if d.Here.kept > 0 {
+		if d.Here.kept+d.Here.unread > 0 {
 			p.obstacles = append(p.obstacles, v.Delivery(svc))
 		}
 		p.Unspared += rota.OneIf(d.Others.up == 0)
@@ -453,7 +457,9 @@ func orderText(o rota.Override) string {
 
 func (s *Site) describeDependent(v *status.View, d *dependent, in period) {
 	endpoints := v.Endpoints(v.State.Service(d.name), func(e *rota.Endpoint) bool { return d.has(e.Address) })
-	d.Answered = answeredText(endpoints)
+	if text := answeredText(endpoints); text != d.Here.look().Word {
+		d.Answered = text
+	}
 	d.Uptime = s.history.Availability(d.name, false, in.length)[0].Periods[0]
 	worst := make([]string, in.steps())
 	for _, x := range s.strips(d.name.Short(), true, in) {
@@ -490,14 +496,14 @@ func (p *group) heading() heading {
 		if !isOut {
 			h.Title = p.Name + " still gets clients of names from which it is taken out"
 		}
-		for _, warning := range status.ObstacleTexts(p.obstacles) {
-			h.Text = capitalized(warning) + ". " + h.Text
-		}
 	case isOut && p.leaving > 0:
 		h.Title, h.Tone = "rota is taking "+p.Name+" out of the DNS", toneUnsure
 	case isOut && p.unread > 0:
 		h.Title, h.Tone = "rota wants "+p.Name+" out of the DNS", toneUnsure
-		h.Text = "This node does not know whether every DNS has followed. `rota drain --wait` waits for that. " + h.Text
+		h.Text = "This node has not read every DNS. Look at the leader's page, or wait with `rota drain --wait`. " + h.Text
+	}
+	for _, warning := range status.ObstacleTexts(p.obstacles) {
+		h.Text, h.Tone = capitalized(warning)+". "+h.Text, toneWarn
 	}
 	if p.Kind == "site" && strings.HasPrefix(h.Title, p.Name) {
 		h.Title = capitalized(h.Title)

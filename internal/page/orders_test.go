@@ -43,7 +43,7 @@ func TestPendingFailbackIsShownUntilTheClientsReturn(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	const pending = "A failback (by mira) is pending, so the clients of s00001.example.org return as soon as the main server is up"
+	const pending = "A failback (by mira) is pending, so the clients of s00001.example.org return when the main server is up"
 	statustest.Mentions(t, sectionText(load(d.h, standbyPath), "failover"), pending, "rota failover s00001.example.org --reason")
 	statustest.Mentions(t, load(d.h, "/api/v1/problems"), pending) // which `rota status` prints
 	d.verdict(active, rota.Up)

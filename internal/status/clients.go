@@ -114,6 +114,8 @@ func (v *evidence) readNodeFaults(troubles []rota.Trouble) {
 				n := rota.Name(name + ".")
 				v.nodeFaults[n] = cmp.Or(v.nodeFaults[n], GetsSomeDead)
 			}
+		case troublesShownAs[t.Kind] == problemFailing:
+			v.failedWrites = append(v.failedWrites, t)
 		case isStrict && t.Concerns != nil: // only this node's own troubles have Concerns
 			for _, n := range t.Concerns.Services {
 				v.withheld[n] = true

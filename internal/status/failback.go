@@ -20,6 +20,17 @@ type FailedBack struct {
 	Result  string   `json:"result" enum:"now,later,nothing,refused" doc:"now: a better priority serves again; later: it will as soon as it is up; nothing: the service was not waiting; refused: its failback is strict, and would not move the clients at once."`
 	Answer  []string `json:"answer" nullable:"false" doc:"Addresses or names that may be answered afterwards."`
 	Text    string   `json:"text" doc:"The same in words for people."`
+
+	Obstacle string `json:"obstacle,omitempty" doc:"Why the answer cannot reach some DNS, in words for people."`
+}
+
+// FailbackWarnings returns ObstacleTexts for the results of a failback.
+func FailbackWarnings(all []FailedBack) []string {
+	var deliveries []Delivery
+	for _, x := range all {
+		deliveries = append(deliveries, Delivery{Service: x.Service, Obstacle: x.Obstacle})
+	}
+	return ObstacleTexts(deliveries)
 }
 
 // FailedBack says how a service differs in the view after its failback.
@@ -40,6 +51,7 @@ func (v *View) FailedBack(then *View, n rota.Name) FailedBack {
 		out.Text = "nothing was waiting; " + get
 	case sel.AwaitsFailback(), !slices.Equal(out.Answer, answerOf(st.Records(n))), isPlaced(st.Service(n)) && after.Selection(n).Index != sel.Index: // it also ends min_hold
 		out.Result, out.Text = "now", "fails back now; "+get
+		out.Obstacle = then.Delivery(after.Service(n)).Obstacle
 	case st.Frozen() != nil:
 		out.Result, out.Text = "later", "fails back after `rota thaw`, as soon as "+better+" is up; until then "+get
 	default:
@@ -55,7 +67,10 @@ func (v *View) FailedBack(then *View, n rota.Name) FailedBack {
 func (v *View) DelayedFailback(n rota.Name) FailedBack {
 	st := v.State
 	better, _ := failoverOf(st, st.Service(n), st.Selection(n)).Words()
-	return FailedBack{n.Short(), "later", answerOf(st.Records(n)), "fails back if the next probes find " + better + " up; until then " + clientsGetText(v, n)}
+	return FailedBack{
+		Service: n.Short(), Result: "later", Answer: answerOf(st.Records(n)),
+		Text: "fails back if the next probes find " + better + " up; until then " + clientsGetText(v, n),
+	}
 }
 
 // Failover says where manual failback holds the clients of a service.

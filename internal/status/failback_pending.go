@@ -46,7 +46,7 @@ func (p *PendingFailback) Text(services ...string) string {
 		match = text.ShellWord(services[0])
 	}
 	return text.Clean("A failback" + humanize.InBrackets(byText(p.By)) + " is pending, so the clients of " + humanize.Names(services, maxNamed) +
-		" return as soon as the main server is up. To keep them at the standby, run `rota failover " + match + " --reason TEXT`.")
+		" return when the main server is up and min_hold is over. To keep them at the standby, run `rota failover " + match + " --reason TEXT`.")
 }
 
 func byText(person string) string {

@@ -309,6 +309,11 @@ func zonesForSubject(zones []PublishedZone) (names string) {
 	return names
 }
 
+// failingZones returns the zones that a trouble of writeTroubles names. None means all zones of the publisher.
+func failingZones(t rota.Trouble) []string {
+	return strings.Fields(strings.TrimPrefix(t.Subject, t.Facts.Publisher))
+}
+
 // deadAtLeader returns the problem for a trouble of deadTroubles, in words for another node.
 func deadAtLeader(leader string, t rota.Trouble) Problem {
 	p := Problem{Kind: problemDead, Scope: ScopePublisher, Subject: "the leader " + leader, Node: leader}
@@ -324,15 +329,14 @@ func deadAtLeader(leader string, t rota.Trouble) Problem {
 // leader.
 func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
 	publisher := t.Facts.Publisher
-	zones := strings.TrimSpace(strings.TrimPrefix(t.Subject, publisher))
 	p := Problem{Kind: problemFailing, Subject: t.Subject, Publisher: publisher, Node: leader, Next: "rota cluster status"}
 	affected := "this DNS"
-	if zones != "" {
-		p.Zones = strings.Fields(zones)
+	if zones := failingZones(t); len(zones) > 0 {
+		p.Zones = zones
 		affected = humanize.Names(p.Zones, 3) + " in this DNS"
 	}
 	if len(p.Zones) == 1 {
-		p.Zone = zones
+		p.Zone = p.Zones[0]
 	}
 	p.addCause("It cannot write: " + strings.TrimSuffix(t.Facts.Reason, ".") + ".")
 	p.addEffect("No failover reaches " + affected + " while the leader " + leader + " cannot write.")

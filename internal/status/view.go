@@ -33,9 +33,10 @@ type evidence struct {
 	alone         bool     // this node decides alone, so the former votes of others do not count
 	takesNoOrders bool     // with undecided: overrides do not reach it either
 
-	frozenNodes []string           // the other nodes that are frozen alone
-	withheld    map[rota.Name]bool // the names for which this node answers SERVFAIL
-	nodeFaults  map[rota.Name]Gets // see NodeFaults
+	frozenNodes  []string           // the other nodes that are frozen alone
+	failedWrites []rota.Trouble     // what the leader reports of its publishers
+	withheld     map[rota.Name]bool // the names for which this node answers SERVFAIL
+	nodeFaults   map[rota.Name]Gets // see NodeFaults
 }
 
 // Sources are what a node knows. State and Now are required. For each other function that is nil, there is no such thing.

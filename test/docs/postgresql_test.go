@@ -99,7 +99,7 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 func rebuild(t *testing.T, server *session) string {
 	t.Helper()
 	var commands []string
-	for _, s := range blocksOf(t, postgreSQLGuide+"#when-the-main-site-returns")[1] {
+	for _, s := range steps(blocksOf(t, postgreSQLGuide+"#when-the-main-site-returns")[1]) {
 		commands = append(commands, s.command)
 	}
 	return server.output(t, strings.Join(commands, "; "))

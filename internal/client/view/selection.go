@@ -190,7 +190,7 @@ func (s *Selection) listedProblems() []status.Problem {
 // writeDrainAdvice suggests a drain if all selected endpoints have failed and are out of the answers.
 func (s *Selection) writeDrainAdvice(b *strings.Builder, match string, hints Hints) {
 	down := func(e status.EndpointView) bool {
-		return e.Verdict == rota.Down && !e.Expected && e.Override == nil && !e.InAnswer && e.InDNS != status.InDNSYes
+		return e.Verdict == rota.Down && !e.Expected && e.Override == nil && !e.InAnswer
 	}
 	if len(s.Endpoints) > 0 &&
 		!slices.ContainsFunc(s.Services, func(x status.ServiceView) bool { return len(x.Replaced) > 0 }) &&
