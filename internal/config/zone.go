@@ -263,7 +263,8 @@ func nameServers(r *syntax.Report, n *syntax.Node, z *zone) {
 
 // apex takes SOA and NS of the apex out of the static records, where a whole zone file has them.
 func (b *zoneBuilder) apex(z *zone, n *syntax.Node) {
-	haveSOA, haveNS := false, len(z.NS) > 0
+	var soa *dns.SOA
+	haveNS := len(z.NS) > 0
 	z.ApexTTLs = map[rota.Type]uint32{}
 	z.records = slices.DeleteFunc(z.records, func(r record) bool {
 		if rota.Name(r.rr.Header().Name) != z.Name {
@@ -274,10 +275,11 @@ func (b *zoneBuilder) apex(z *zone, n *syntax.Node) {
 			switch {
 			case n.Has("soa"):
 				b.Fail(r.at, "", "zone %s: SOA is both in the records and under soa", z.Name.Short())
-			case haveSOA:
-				b.Fail(r.at, "", "zone %s: SOA appears twice", z.Name.Short())
+			case soa != nil && dns.IsDuplicate(soa, rr): // a zone transfer begins and ends with the SOA record
+			case soa != nil:
+				b.Fail(r.at, "", "zone %s: SOA appears twice, with different values: delete one", z.Name.Short())
 			default:
-				haveSOA = true
+				soa = rr
 				z.MName, _ = parseName(rr.Ns)
 				z.RName, _ = parseName(rr.Mbox)
 				z.Serial, z.Refresh, z.Retry, z.Expire = rr.Serial, rr.Refresh, rr.Retry, rr.Expire

@@ -23,6 +23,7 @@ var zoneFiles = map[string]string{
 	"NS with a TTL of their own":          "$TTL 300\n@ SOA ns1 h 1 2 3 4 5\n@ 172800 NS ns1\n@ 172800 NS ns.example.net.\nns1 A 192.0.2.53\n",
 	"SOA with a TTL of its own":           "$TTL 300\n@ 0 SOA ns1 first\\.last 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\n",
 	"comments after directives":           "$TTL 60\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\n$ORIGIN sub ; below\na A 192.0.2.1\n$ORIGIN example.org.;back\nb A 192.0.2.2\n",
+	"saved with dig axfr":                 "; <<>> DiG <<>> axfr example.org\nexample.org.\t60\tIN\tSOA\tns1.example.org. h.example.org. 1 2 3 4 5\nexample.org. 60 IN NS ns1.example.org.\nns1.example.org. 60 IN A 192.0.2.53\nexample.org.\t60\tIN\tSOA\tns1.example.org. h.example.org. 1 2 3 4 5\n;; XFR size: 4 records\n",
 	"types by number":                     "$TTL 60\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 TYPE1 \\# 4 c0000235\na TYPE65400 \\# 3 01 02 03\nb CLASS1 TYPE16 \\# 2 0141\n",
 	"parentheses over several lines":      "$TTL 60\n@ SOA ns1 h ( 1 ; serial\n 2 3 ;refresh )\n 4 5 )\n@ NS ns1\nns1 A 192.0.2.53\nt TXT ( \"a;b\" ; no\n \"c\" )\nx ( 7 IN A\n 192.0.2.1 )\n",
 	"a Latin-1 comment and text":          "$TTL 60 ; f\xfcr alle\n@ SOA ns1 h 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.53\nt TXT \"gr\xfc\xdf\" ; gr\xfc\xdfe\n",
@@ -223,6 +224,13 @@ func TestOtherRecordsOutsideTheZoneAreRefused(t *testing.T) {
 func TestWellKnownServices(t *testing.T) {
 	c := parse(t, zoneOf("a WKS 192.0.2.1 TCP ( 21 smtp 80 )"))
 	if got := c.DNS.Zones[0].Records[0]; got.Type != 11 || got.Data[0] != `\# 16 c0000201060000044000000000000080` {
+		t.Error(got)
+	}
+}
+
+func TestTwoDifferentSOARecordsAreRefused(t *testing.T) {
+	const text = `dns: {zones: {example.org: {records: "@ 60 SOA ns h 1 2 3 4 5\n@ 60 NS ns.example.net.\n@ 60 SOA ns h 2 2 3 4 5"}}}`
+	if got := said(problems(t, text)); !strings.Contains(got, "SOA appears twice") {
 		t.Error(got)
 	}
 }
