@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
+	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/textfile"
 )
 
@@ -79,7 +81,7 @@ func checkKeyPair(in *input, cert, key *syntax.Node, private bool) {
 	case others&forAll != 0:
 		in.warnWorldReadable(key.At, keyFile)
 	}
-	if _, err := tls.X509KeyPair(certPEM, keyPEM); err != nil {
+	if _, err := tls.X509KeyPair(files.DecodePEM(certPEM), files.DecodePEM(keyPEM)); err != nil {
 		unusableCertificate(in, cert.At, "", "certificate %s and key %s cannot be used: %s", certFile, keyFile, strings.TrimPrefix(err.Error(), "tls: "))
 	}
 }
@@ -94,8 +96,19 @@ func checkAuthority(in *input, n *syntax.Node) {
 	switch {
 	case err != nil:
 		unusableCertificate(in, n.At, "", "certificate of the CA %s: %v", path, err)
-	case !x509.NewCertPool().AppendCertsFromPEM(text):
+	case !x509.NewCertPool().AppendCertsFromPEM(files.DecodePEM(text)):
 		unusableCertificate(in, n.At, "", "%s holds no certificate in PEM", path)
+	default:
+		in.warnOfUnreadableCAs(n.At, path, text)
+	}
+}
+
+// warnOfUnreadableCAs names the first certificate that rota leaves out of a bundle.
+func (in *input) warnOfUnreadableCAs(at syntax.Place, file string, text []byte) {
+	if lines := files.UnreadableCertificates(text); len(lines) > 0 {
+		in.Warn(at, "copy the certificate into the file again, or remove it",
+			"%s: the certificate on line %d cannot be read, so rota does not trust it (%s in all)",
+			file, lines[0], humanize.Count(len(lines), "unreadable certificate"))
 	}
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -17,4 +18,17 @@ func TestPEMFilesAsPeopleSaveThem(t *testing.T) {
 		}
 	}
 	parse(t, text, certificates, tree{"/etc/rota/ca.crt": strings.ReplaceAll(certPEM, "\n", "\r\n")})
+}
+
+func TestUnreadableCertificateInABundleIsWarnedOf(t *testing.T) {
+	bundle := tree{"/etc/rota/ca.crt": "\n" + certPEM + strings.Replace(certPEM, "\nMI", "\nM", 1)}
+	want := fmt.Sprintf("/etc/rota/ca.crt: the certificate on line %d cannot be read", 2+strings.Count(certPEM, "\n"))
+	for _, text := range []string{
+		"checks: {web: {type: https, ca: ca.crt}}",
+		`notify: [{type: webhook, url: "https://example.org/", ca: ca.crt}]`,
+	} {
+		if got := said(parse(t, text, bundle).Warnings); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", text, got)
+		}
+	}
 }

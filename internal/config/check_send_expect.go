@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/rule"
+	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -90,7 +91,7 @@ func credential(a rota.Auth) string {
 // pair makes sure that a client's certificate and key are both there and fit, and that a CA is one.
 func (b *checkBuilder) pair(c rota.Check, from []*syntax.Node) {
 	cert, key, ca := first(from, "client_cert"), first(from, "client_key"), first(from, "ca")
-	if x := b.source(ca, "certificate of the CA", maxPEM); len(x.text) > 0 && !x509.NewCertPool().AppendCertsFromPEM(x.text) {
+	if x := b.source(ca, "certificate of the CA", maxPEM); len(x.text) > 0 && !x509.NewCertPool().AppendCertsFromPEM(files.DecodePEM(x.text)) {
 		b.Fail(ca.At, "", "check %q: %s holds no certificate in PEM", c.ShownName(), x.from)
 	}
 	if cert == nil && key == nil {
@@ -106,7 +107,7 @@ func (b *checkBuilder) pair(c rota.Check, from []*syntax.Node) {
 	if len(chain.text) == 0 || len(private.text) == 0 {
 		return
 	}
-	if _, err := tls.X509KeyPair(chain.text, private.text); err != nil {
+	if _, err := tls.X509KeyPair(files.DecodePEM(chain.text), files.DecodePEM(private.text)); err != nil {
 		b.Fail(cert.At, "", "check %q: certificate %s and key %s cannot be used: %s", c.ShownName(), chain.from, private.from, strings.TrimPrefix(err.Error(), "tls: "))
 	}
 }
@@ -355,6 +356,9 @@ func (b *checkBuilder) source(n *syntax.Node, what string, limit int) checkSourc
 			f = checkSource{rota.SecretSource(c.from), c.text, c.converted}
 			if form == "file" && what != "certificate" && what != "certificate of the CA" && c.others&forAll != 0 {
 				b.warnWorldReadable(v.At, c.path)
+			}
+			if what == "certificate of the CA" {
+				b.warnOfUnreadableCAs(v.At, cmp.Or(c.path, c.from), c.whole)
 			}
 			if path, err := filepath.Abs(c.path); err == nil && form == "file" && !b.o.relativePaths {
 				f.from = rota.SecretSource("file:" + path)

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // MaxHosts limits the names and addresses in a server certificate.
@@ -172,7 +174,7 @@ func (s *ServerCertificate) isGood(leaf *x509.Certificate, hosts []string) bool 
 		return false
 	}
 	roots := x509.NewCertPool()
-	if err != nil || !roots.AppendCertsFromPEM(bytes.TrimSpace(b)) {
+	if err != nil || !roots.AppendCertsFromPEM(files.DecodePEM(bytes.TrimSpace(b))) {
 		return true // an error of the disk says nothing about the certificate
 	}
 	_, err = leaf.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: now})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // The advice follows the cause. Only a self-signed certificate may be answered with verify: none. For any other cause,
@@ -380,7 +381,7 @@ func (m *tlsFiles) parse(c *rota.Check, keyAt rota.SecretSource) *finding {
 		return &f
 	}
 	if c.ClientCert != "" {
-		pair, err := tls.X509KeyPair(m.cert, m.key)
+		pair, err := tls.X509KeyPair(files.DecodePEM(m.cert), files.DecodePEM(m.key))
 		if err != nil {
 			return refuse("client_cert %s with client_key %s: %s", c.ClientCert, keyAt, strings.TrimPrefix(err.Error(), "tls: "))
 		}
@@ -388,7 +389,7 @@ func (m *tlsFiles) parse(c *rota.Check, keyAt rota.SecretSource) *finding {
 	}
 	if c.CA != "" {
 		m.roots = x509.NewCertPool()
-		if !m.roots.AppendCertsFromPEM(m.ca) {
+		if !m.roots.AppendCertsFromPEM(files.DecodePEM(m.ca)) {
 			return refuse("ca %s holds no certificate in PEM", c.CA)
 		}
 	}

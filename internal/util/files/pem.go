@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"regexp"
+	"strings"
 
 	"github.com/rota-dns/rota/internal/util/textfile"
 )
@@ -18,7 +20,7 @@ func ReadCAs(path string) (*x509.CertPool, error) {
 		return nil, err
 	}
 	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(textfile.Decode(content)) {
+	if !pool.AppendCertsFromPEM(DecodePEM(content)) {
 		return nil, fmt.Errorf("%s holds no certificate in PEM", path)
 	}
 	return pool, nil
@@ -34,5 +36,38 @@ func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.X509KeyPair(textfile.Decode(cert), textfile.Decode(key))
+	return tls.X509KeyPair(DecodePEM(cert), DecodePEM(key))
+}
+
+const byteOrderMark = "\ufeff"
+
+// DecodePEM returns the content of a PEM file as encoding/pem needs it. If files were joined with cat, a block can begin
+// after a byte order mark, or on the last line of the previous block. encoding/pem skips such blocks in silence.
+func DecodePEM(content []byte) []byte {
+	text := strings.ReplaceAll(textfile.Decode(string(content)), byteOrderMark, "")
+	return []byte(strings.ReplaceAll(text, "----------BEGIN ", "-----\n-----BEGIN "))
+}
+
+// certificateStart matches the first line of a certificate, and what precedes it there.
+var certificateStart = regexp.MustCompile(`([^\n]*?)(-----BEGIN [A-Z0-9 ]*CERTIFICATE-----)`)
+
+// UnreadableCertificates returns the lines on which certificates begin that ReadCAs leaves out. A line that begins with
+// # is a comment.
+func UnreadableCertificates(content []byte) (lines []int) {
+	text := strings.ReplaceAll(textfile.Decode(string(content)), byteOrderMark, "")
+	line, counted := 1, 0
+	starts := certificateStart.FindAllStringSubmatchIndex(text, -1)
+	for i, m := range starts {
+		before, start, end := text[m[2]:m[3]], m[4], len(text)
+		if i+1 < len(starts) {
+			end = starts[i+1][4]
+		}
+		line, counted = line+strings.Count(text[counted:start], "\n"), start
+		isInPlace := before == "" || strings.HasSuffix(before, "-----")
+		isRead := isInPlace && x509.NewCertPool().AppendCertsFromPEM(DecodePEM([]byte(text[start:end])))
+		if !isRead && !strings.HasPrefix(before, "#") {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,5 +54,34 @@ func TestHandshakeWithFilesFromWindows(t *testing.T) {
 			}
 			_ = conn.Close()
 		})
+	}
+}
+
+func TestBundleThatWasJoinedWithCat(t *testing.T) {
+	model := httptest.NewTLSServer(nil) // only for its certificate
+	model.Close()
+	whole := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: model.Certificate().Raw}))
+	cut, second := strings.TrimSpace(whole), 1+strings.Count(whole, "\n")
+	for name, c := range map[string]struct {
+		text       string
+		read       int
+		unreadable []int
+	}{
+		"plain":            {whole + whole, 2, nil},
+		"no final newline": {cut + cut + cut, 3, nil},
+		"byte order mark":  {whole + byteOrderMark + whole, 2, nil},
+		"both":             {byteOrderMark + cut + byteOrderMark + cut, 2, nil},
+		"commented out":    {whole + "#" + whole, 1, nil},
+		"indented":         {whole + " " + whole, 1, []int{second}},
+		"cut off":          {whole + whole[:200] + "\n" + whole, 2, []int{second}},
+		"damaged":          {cut + strings.Replace(whole, "\nMI", "\nM", 1), 1, []int{second - 1}},
+	} {
+		read := 0
+		for block, rest := pem.Decode(DecodePEM([]byte(c.text))); block != nil; block, rest = pem.Decode(rest) {
+			read++
+		}
+		if unreadable := UnreadableCertificates([]byte(c.text)); read != c.read || !slices.Equal(unreadable, c.unreadable) {
+			t.Errorf("%s: %d are read, and those on the lines %v are not", name, read, unreadable)
+		}
 	}
 }
