@@ -60,11 +60,13 @@ func (e *Entry) alertFor(o *Open) (_ Alert, known bool) {
 
 // setAlerts gives each open problem its alert, and each that is over those to end. Problems with one cause share an incident, unless they are worse than it.
 func (m Memory) setAlerts(now time.Time, n *News, found []Notice) {
-	entries, inUse := map[string]*Entry{}, map[string]bool{}
+	entries, inUse, runbooks := map[string]*Entry{}, map[string]bool{}, runbookRoom(maxRunbookBytes)
 	for i := range m.Entries {
-		entries[m.Entries[i].ID] = &m.Entries[i]
-		for _, a := range m.Entries[i].Alerts {
+		e := &m.Entries[i]
+		entries[e.ID] = e
+		for _, a := range e.Alerts {
 			inUse[a.Incident] = true
+			runbooks.take(a.Labels, spareRoom(e.ID, e.Name))
 		}
 	}
 	for i := range n.Over {
@@ -86,7 +88,7 @@ func (m Memory) setAlerts(now time.Time, n *News, found []Notice) {
 		a, known := entries[o.ID].alertFor(o)
 		p := notices[o.ID]
 		if !known && p != nil {
-			a.Labels = firstLabels(p.Labels(o.Name), spareRoom(o.ID, o.Name))
+			a.Labels = runbooks.labels(p.Labels(o.Name), spareRoom(o.ID, o.Name))
 		}
 		if !known && m.Shared { // nodes find problems in different orders, so they would not group them alike
 			a.Incident, o.changed = newIncident(sharedNode+" "+string(a.Level), map[string]bool{}), true
@@ -139,18 +141,38 @@ func newIncident(id string, inUse map[string]bool) string {
 // what the id and the name leave, because a replaced alert is stored too.
 func spareRoom(id, name string) int { return maxName - (len(id)+len(name))/2 }
 
-// firstLabels returns the labels that fit into so many bytes, by the order of their names. The size of a stored memory is limited.
-func firstLabels(all map[string]string, room int) map[string]string {
-	var out map[string]string
+// maxRunbookBytes is the room that the runbooks of all stored alerts share, beyond their spareRoom. It is what the other
+// limits leave of state.MaxToldMemory.
+const maxRunbookBytes = 32 << 10
+
+// runbookRoom is what is left of maxRunbookBytes.
+type runbookRoom int
+
+// labels returns the labels that fit into so many bytes, by the order of their names. The runbook comes last and has
+// its own room, because a long URL must not push out a label by which the alert is routed.
+func (r *runbookRoom) labels(all map[string]string, room int) map[string]string {
+	out, left := map[string]string{}, room
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		size := len(encode(name)) + len(encode(all[name]))
-		if size > room {
-			continue
+		if size := labelSize(name, all[name]); name != runbookLabel && size <= left {
+			out[name], left = all[name], left-size
 		}
-		if room -= size; out == nil {
-			out = map[string]string{}
-		}
-		out[name] = all[name]
+	}
+	if runbook, has := all[runbookLabel]; has && labelSize(runbookLabel, runbook) <= left+int(*r) {
+		out[runbookLabel] = runbook
+		r.take(out, room)
+	}
+	if len(out) == 0 {
+		return nil
 	}
 	return out
 }
+
+// take counts the bytes by which the labels of an alert exceed their room.
+func (r *runbookRoom) take(labels map[string]string, room int) {
+	for name, value := range labels {
+		room -= labelSize(name, value)
+	}
+	*r = max(0, *r-runbookRoom(max(0, -room)))
+}
+
+func labelSize(name, value string) int { return len(encode(name)) + len(encode(value)) }

@@ -228,7 +228,7 @@ func TestMemoryHoldsTwoAlertsOfEachService(t *testing.T) {
 	var services []rota.Service
 	for i := range 700 {
 		v := statustest.Service(fmt.Sprintf("s%03d.lb.example.org", i), "192.0.2.1", "192.0.2.2")
-		v.Labels = map[string]string{}
+		v.Labels = map[string]string{runbookLabel: strings.Repeat("x", 1000)}
 		for j := range 30 {
 			v.Labels[fmt.Sprint("label", j)] = strings.Repeat("x", 20)
 		}
@@ -241,6 +241,28 @@ func TestMemoryHoldsTwoAlertsOfEachService(t *testing.T) {
 	}
 	if size := len(encode(p.memory)); size > state.MaxToldMemory || len(p.memory.Entries[0].Alerts) != 2 {
 		t.Errorf("%d bytes, with entries such as %+v", size, p.memory.Entries[0])
+	}
+}
+
+func TestRunbookPushesOutNoLabel(t *testing.T) {
+	for length, wantRunbooks := range map[int]int{30: 400, 1000: 30} {
+		var services []rota.Service
+		for i := range 400 {
+			v := statustest.Service(fmt.Sprintf("s%03d.lb.example.org", i), "192.0.2.1")
+			v.Labels = map[string]string{"app": strings.Repeat("a", 150), "team": "web", runbookLabel: strings.Repeat("x", length)}
+			services = append(services, v)
+		}
+		x, p := clusterWith(t, services...), newPagers()
+		x.FailAll(time.Minute, "192.0.2.1")
+		p.tell(noticesOn(x, "service_down"), time.Hour, true, true)
+		teams, runbooks := 0, 0
+		for _, e := range p.memory.Entries {
+			teams += count(e.Alerts[0].Labels["team"] == "web")
+			runbooks += count(len(e.Alerts[0].Labels[runbookLabel]) == length)
+		}
+		if teams != len(services) || runbooks < wantRunbooks {
+			t.Errorf("with runbooks of %d bytes, %d alerts have the team, and %d the runbook", length, teams, runbooks)
+		}
 	}
 }
 

@@ -131,22 +131,24 @@ func (m *Message) addRunbook(service, runbook string) {
 
 var (
 	webURL      = regexp.MustCompile(`^((?i:https?)://[\w.:\[\]-]+)([/?#]\S*)?$`)
-	mayBeMarkup = regexp.MustCompile(`[^\w.~:/?#&=%+,;-]+`)
+	mayBeMarkup = regexp.MustCompile(`[^\w.~:/?#&=%+,;@!$'()*-]+`)
+	callsPeople = regexp.MustCompile(`(?i)@(channel|here|all|everyone)\b`)
 )
 
 // runbookLink returns the link for a runbook that is an http or https URL. A chat shows it outside the code block, so
-// all characters that could format text or call people are percent-encoded.
+// the characters that RFC 3986 does not allow in a path are percent-encoded, as a browser would do. The others stay,
+// because a server may distinguish them from their encoded form. The exception is an @ that would call a whole channel.
 func runbookLink(runbook string) (_ link, isURL bool) {
 	parts := webURL.FindStringSubmatch(runbook)
 	if parts == nil {
 		return link{}, false
 	}
-	href := parts[1] + mayBeMarkup.ReplaceAllStringFunc(parts[2], percentEncoded)
+	href := parts[1] + callsPeople.ReplaceAllString(mayBeMarkup.ReplaceAllStringFunc(parts[2], percentEncoded), "%40$1")
 	_, err := url.Parse(href)
 	return link{"Runbook", href}, err == nil
 }
 
-// percentEncoded also encodes the characters that net/url leaves as they are, such as @ and $.
+// percentEncoded also encodes the characters that net/url leaves as they are, such as [ and ].
 func percentEncoded(s string) string {
 	var b strings.Builder
 	for _, c := range []byte(s) {

@@ -118,8 +118,10 @@ func TestWhereAMessageLinks(t *testing.T) {
 func TestRunbookStaysText(t *testing.T) {
 	for runbook, wantLink := range map[string]string{
 		"HTTP://[2001:db8::1]:8080":                 "HTTP://[2001:db8::1]:8080",
-		"https://wiki/@team/DNS_(ä)":                "https://wiki/%40team/DNS_%28%C3%A4%29",
-		"https://wiki/<!channel>`*[a](b)|":          "https://wiki/%3C%21channel%3E%60%2A%5Ba%5D%28b%29%7C",
+		"https://wiki/@team/DNS_(ä)":                "https://wiki/@team/DNS_(%C3%A4)",
+		"https://wiki/@ops/dns#!/x":                 "https://wiki/@ops/dns#!/x",
+		"https://wiki/@channel/@allies":             "https://wiki/%40channel/@allies",
+		"https://wiki/<!channel>`*[a](b)|":          "https://wiki/%3C!channel%3E%60*%5Ba%5D(b)%7C",
 		"call the DBA, @channel":                    "",
 		"https://wiki/dns @channel":                 "",
 		"https://wiki<!channel>/":                   "",
