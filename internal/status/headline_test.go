@@ -76,6 +76,18 @@ func TestHeadlineNamesADrainedServer(t *testing.T) {
 	statustest.Mentions(t, d.Services[0].Service.Label(), "last resort")
 }
 
+func TestDrainOfARemovedEndpointLeavesTheHeadline(t *testing.T) {
+	x := withLayout(t, withBackup)
+	x.Override(time.Minute, "tom", "scrapped", rota.ActionDrain, statustest.API, first)
+	x.Edit(time.Minute, func(api *rota.Service, _ *rota.Spec) { api.Endpoints = api.Endpoints[1:] })
+	x.InStep("cf")
+	v := x.Sources.View()
+	if len(v.State.Overrides()) == 0 {
+		t.Fatal("the drain must wait for its server")
+	}
+	statustest.Mentions(t, v.Digest().Headline.Title, "!drained", "!override")
+}
+
 func TestDigestSaysThatNoServerIsLeft(t *testing.T) {
 	x := withLayout(t, withBackup)
 	x.FailAll(time.Minute, first)

@@ -39,11 +39,24 @@ func (v *View) Briefing(only map[string]bool, told []*Finding) Briefing {
 		examined[i].served = v.withNodeFaults(c.Service, examined[i].served)
 	}
 	slices.SortStableFunc(examined, func(a, b serviceTrouble) int { return a.served.Gets.Compare(b.served.Gets) })
+	hasProblem := len(in.ownProblems(classes)) > 0 || in.hasSharedProblem(only)
 	return Briefing{
 		Clients:  text.Clean(in.clientsBriefing(examined, only, total)),
 		AlsoDown: text.Clean(v.downBriefing(examined, told)),
-		Failover: text.Clean(in.failoverBriefing(examined, only)),
+		Failover: text.Clean(in.failoverBriefing(examined, only, hasProblem)),
 	}
+}
+
+// hasSharedProblem reports whether a problem of a DNS or of the cluster affects one of the services.
+func (in *situation) hasSharedProblem(only map[string]bool) bool {
+	for _, p := range problemsIn(in.shared().found) {
+		for n := range in.servicesAffectedBy(&p) {
+			if only == nil || only[n.Short()] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // restrictedTo returns the classes with only the wanted members.
@@ -228,7 +241,7 @@ func (v *View) downBriefing(examined []serviceTrouble, told []*Finding) string {
 const maxJudgedNow = 20
 
 // failoverBriefing says whether the next failover would work. It names the first obstacles.
-func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string]bool) string {
+func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string]bool, hasProblem bool) string {
 	v := in.view
 	if v.undecided != "" && !v.alone {
 		return "No failover is possible now, because " + v.undecided + "."
@@ -297,7 +310,7 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 	case len(sentences) > 0:
 	case v.failover == nil && !v.alone, report.Unknown > 0:
 		return "It is not known yet whether the next failover would work."
-	default:
+	case !hasProblem: // beside an open problem, this sentence reads like an all-clear
 		return "rota knows of no defect that would stop the next failover."
 	}
 	return strings.Join(sentences, " ")

@@ -36,6 +36,10 @@ func TestBriefing(t *testing.T) {
 			},
 		},
 		{
+			name: "a failover without a known defect", do: func(x *statustest.Cluster) { x.FailAll(time.Minute, first); x.Judged(statustest.NodeOnEndpoint) },
+			want: []string{"get the standby.", "!no defect"},
+		},
+		{
 			name: "no server is left", do: func(x *statustest.Cluster) { x.FailAll(time.Minute, first, second); x.Judged(lacksServer) },
 			want: []string{"!last working"},
 		},

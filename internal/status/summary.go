@@ -81,7 +81,7 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 	return out
 }
 
-// overriddenAddresses returns the addresses that have an override in a service, or in any service if svc is nil.
+// overriddenAddresses returns the existing addresses that have an override in a service, or in any service if svc is nil.
 func (v *View) overriddenAddresses(svc *rota.Service) map[rota.Action][]string {
 	var overrides []rota.Override
 	if svc == nil {
@@ -94,7 +94,10 @@ func (v *View) overriddenAddresses(svc *rota.Service) map[rota.Action][]string {
 	}
 	out := map[rota.Action][]string{}
 	for i := range overrides {
-		if o := &overrides[i]; v.State.IsActive(o, v.Now) {
+		o := &overrides[i]
+		owner := v.State.Service(o.Endpoint.Service)
+		exists := owner != nil && owner.Endpoint(o.Endpoint.Address) != nil
+		if exists && v.State.IsActive(o, v.Now) {
 			out[o.Action] = append(out[o.Action], cmp.Or(v.State.PlaceholderName(o.Endpoint), o.Endpoint.Address.String()))
 		}
 	}
