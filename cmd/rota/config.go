@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/rogpeppe/go-internal/diff"
@@ -75,10 +74,10 @@ func newConfigDiffCommand(ui *console) *cobra.Command {
 		Long: "Compare the effective values of two configuration files.\n\n" +
 			"The command lists removed, added and changed services, each changed key with both values, and the keys " +
 			"that need a restart. It needs neither the rota daemon nor the files of secrets, and it hides secrets. " +
-			"Each file is read with the includes of its own folder.",
+			"Each version is read with the includes, targets and certificates of its own folder.",
 		Example: "  git worktree add /tmp/main main\n  rota config diff /tmp/main/rota.yaml rota.yaml",
 	}
-	detailed := c.Flags().Bool("detailed-exitcode", false, "exit with 3 if the values differ, or if files were not compared")
+	detailed := c.Flags().Bool("detailed-exitcode", false, "exit with 3 if the values differ, or if includes or targets were not compared")
 	c.RunE = withFormat(c, func(_ *cobra.Command, args []string, f format) error {
 		memory.PreferSpeed()
 		reader := config.VersionReader{Options: build.WithKinds(config.Options{})}
@@ -90,9 +89,10 @@ func newConfigDiffCommand(ui *console) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		d := configfile.Diff(old, next)
-		isOnlyOld := func(path string) bool { return !slices.Contains(next.Files, path) }
-		d.NotCompared = slices.DeleteFunc(slices.Clone(old.Files), isOnlyOld)
+		d := configfile.Diff(old.Config, next.Config)
+		if err := d.CompareFiles(old, next); err != nil {
+			return err
+		}
 		if err := ui.show(f, d, func(b *strings.Builder) { b.WriteString(d.Text()) }); err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func newConfigDiffCommand(ui *console) *cobra.Command {
 }
 
 // readVersion is loadOnce for `rota config diff`.
-func readVersion(reader *config.VersionReader, path string) (*config.Config, error) {
+func readVersion(reader *config.VersionReader, path string) (*config.Version, error) {
 	text, err := readInput(path, source.MaxSize) // the advice of readOnce is about --config
 	if err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ type builder struct {
 // reads the configuration as a whole.
 func newBuilder(o Options, last *reloadCache) *builder {
 	in := newInput(o)
-	parse := syntax.Options{Env: in.o.Env, MainKey: "services"}
+	parse := syntax.Options{Env: in.o.Env, MainKey: "services", StandIn: in.o.standIn}
 	if last != nil {
 		parse.PerPart = in.o.perPart
 	}

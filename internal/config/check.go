@@ -422,7 +422,7 @@ func (b *checkBuilder) idle() (checks []rota.Use) {
 		c := idle.fill(rota.Check{Name: name, Kind: rota.Kind(textOr(def.Get("type"), ""))}, []*syntax.Node{def})
 		idle.judge(def, c, []*syntax.Node{def})
 		u := rota.Use{Check: &c}
-		idle.read([]field{checkMonitorKey}, []*syntax.Node{def}, &u)
+		idle.read(append([]field{checkMonitorKey}, useKeys...), []*syntax.Node{def}, &u)
 		checks = append(checks, u)
 	}
 	return checks

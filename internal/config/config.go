@@ -119,7 +119,10 @@ type Options struct {
 	filesystem source.FS                                 // default: the machine's
 	perPart    uint32                                    // services in a part, on average; default 64
 
-	relativePaths bool // see VersionReader
+	// See VersionReader.
+	relativePaths bool
+	standIn       func(root *syntax.Node, pattern string) string
+	noteFile      func(path string) // gets each value of the shape pathname
 }
 
 func (o Options) withDefaults() Options {

@@ -13,7 +13,8 @@ type Diff struct {
 	Restart []string     `json:"restart" nullable:"false" doc:"The changed keys that need a restart."`
 	Held    bool         `json:"held,omitempty" doc:"Most other changes wait for that restart, too."`
 
-	NotCompared []string `json:"not_compared,omitempty" doc:"Both versions read these same files, so an edit there is not seen."`
+	NotCompared []string `json:"not_compared,omitempty" doc:"Includes, zone files and files with targets that are missing, or of which both versions read the same copy."`
+	Unread      []string `json:"unread,omitempty" doc:"The same for secrets and certificates. They do not count as a difference, because they are usually kept outside git."`
 }
 
 // IsEqual reports whether the versions are known to have the same values.
@@ -24,11 +25,12 @@ type Difference struct {
 	Kind         string          `json:"kind" enum:"removed,added,changed"`
 	Services     []string        `json:"services,omitempty" doc:"None: the keys stand outside of the services."`
 	Source       string          `json:"source,omitempty" doc:"The name of a discover block that is removed."`
+	File         string          `json:"file,omitempty" doc:"A file with targets, a certificate or a secret whose content differs."`
 	Check        string          `json:"check,omitempty" doc:"The change concerns this check of the services."`
 	Endpoints    []string        `json:"endpoints,omitempty" doc:"The check changes only for these endpoints."`
 	Keys         []KeyDifference `json:"keys,omitempty"`
 	Publishers   []string        `json:"publishers,omitempty" doc:"Of removed services."`
-	FailoverEnds bool            `json:"failover_ends,omitempty" doc:"The service, its source, or its last check that counts is removed."`
+	FailoverEnds bool            `json:"failover_ends,omitempty" doc:"The service, its source, its file, or its last check that counts is removed."`
 }
 
 // KeyDifference is a key with both of its values. They are equal if only a hidden secret differs.
@@ -65,11 +67,15 @@ func (c *Config) Diff(next *Config) *Diff {
 			d.service(was, now)
 		}
 	}
+	sortChanges(d.changes)
+	return &Diff{Changes: d.changes}
+}
+
+func sortChanges(changes []Difference) {
 	order := []string{kindRemoved, kindAdded, kindChanged}
-	slices.SortStableFunc(d.changes, func(a, b Difference) int {
+	slices.SortStableFunc(changes, func(a, b Difference) int {
 		return slices.Index(order, a.Kind) - slices.Index(order, b.Kind)
 	})
-	return &Diff{Changes: d.changes}
 }
 
 // differ collects the changes between two configurations.

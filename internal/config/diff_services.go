@@ -19,7 +19,7 @@ func outlineOfAdded(v *rota.Service) []KeyDifference {
 			text += fmt.Sprintf(" (priority %d)", e.Priority)
 		}
 		endpoints = append(endpoints, text)
-		checks = append(checks, checkNames(e)...)
+		checks = append(checks, checkNames(e.Checks)...)
 	})
 	slices.Sort(checks)
 	return []KeyDifference{
@@ -30,8 +30,8 @@ func outlineOfAdded(v *rota.Service) []KeyDifference {
 	}
 }
 
-func checkNames(e *rota.Endpoint) (names []string) {
-	for _, u := range e.Checks {
+func checkNames(checks []rota.Use) (names []string) {
+	for _, u := range checks {
 		names = append(names, u.Check.ShownName())
 	}
 	return names
@@ -89,7 +89,7 @@ func endpointText(e *rota.Endpoint) string {
 	if !e.WrittenAsAlias() {
 		m.Content = m.Content[2:] // the address is part of the key
 	}
-	m.set("checks", checkNames(e))
+	m.set("checks", checkNames(e.Checks))
 	return valueText((*yaml.Node)(m))
 }
 
@@ -102,7 +102,7 @@ func (d *differ) checks(service rota.Name, kept [][2]*rota.Endpoint) {
 		if i == 0 || !haveSameChecks(pair, kept[i-1]) {
 			last = d.checksOfEndpoint(service, pair[0].Checks, pair[1].Checks)
 		}
-		for _, name := range checkNames(pair[0]) {
+		for _, name := range checkNames(pair[0].Checks) {
 			users[name]++
 		}
 		for _, x := range last {
@@ -145,6 +145,10 @@ func (d *differ) checksOfEndpoint(service rota.Name, was, now []rota.Use) (out [
 		}
 		out = append(out, Difference{Kind: kindChanged, Check: name, Keys: keys})
 	}
+	if isReordered(was, now) { // the first check that fails ends a probe
+		order := KeyDifference{"checks", valueText(listNode(checkNames(was))), valueText(listNode(checkNames(now)))}
+		out = append(out, Difference{Kind: kindChanged, Keys: []KeyDifference{order}})
+	}
 	var gone []rota.Use
 	fresh := slices.Clone(now)
 	for _, u := range was {
@@ -169,9 +173,23 @@ func (d *differ) checksOfEndpoint(service rota.Name, was, now []rota.Use) (out [
 	return out
 }
 
+// isReordered reports whether the checks that both lists have are in another order.
+func isReordered(was, now []rota.Use) bool {
+	previous := -1
+	for _, u := range was {
+		i := slices.IndexFunc(now, func(o rota.Use) bool { return o.Check.Name == u.Check.Name })
+		if i >= 0 && i < previous {
+			return true
+		}
+		previous = max(previous, i)
+	}
+	return false
+}
+
 func (d *differ) checkKeys(service rota.Name, was, now rota.Use) []KeyDifference {
-	shown := [2]keyTree{checkTree(service, d.old.shownUse(was)), checkTree(service, d.next.shownUse(now))}
-	if len(was.Check.Secrets())+len(now.Check.Secrets()) == 0 {
+	shownWas, shownNow := d.old.shownUse(was), d.next.shownUse(now)
+	shown := [2]keyTree{checkTree(service, shownWas), checkTree(service, shownNow)}
+	if hidesNothing := reflect.DeepEqual(shownWas, was) && reflect.DeepEqual(shownNow, now); hidesNothing {
 		return keyDifferences("", shown[0], shown[1])
 	}
 	return withSecrets(shown, [2]keyTree{checkTree(service, was), checkTree(service, now)})

@@ -53,6 +53,7 @@ services:
 		{[]string{"port: 7", "port: 9"}, "changed settings\n  ~ checks.idle.port: 7 -> 9"},
 		{[]string{"role: operator", "role: admin"}, "changed settings\n  ~ api.tokens.ci.role: operator -> admin"},
 		{[]string{"192.0.2.25", "192.0.2.26"}, "changed settings\n  - dns.zones.example.net.records: mail.example.net. 3600 IN A 192.0.2.25\n  + dns.zones.example.net.records: mail.example.net. 3600 IN A 192.0.2.26"},
+		{[]string{`[web, "tcp://{}:22"]`, `["tcp://{}:22", web]`}, "changed service " + b + "\n  ~ checks: [web, tcp://{}:22] -> [tcp://{}:22, web]"},
 		{[]string{"first-", "second-"}, "changed check lone of service c.example.net\n  ~ header.X-Api-Key: *** (the secret differs)"},
 		{[]string{"fifth-", "sixth-"}, "changed settings\n  ~ notify.webhook.url: https://hooks.example.com/*** (the secret differs)"},
 		{[]string{"inline-", "other-", "third-", "fourth-"}, "changed settings\n  ~ api.tokens.ci.token: *** (the secret differs)\n" +
@@ -62,6 +63,10 @@ services:
 		if got != x.want+"\n" {
 			t.Errorf("%q: got\n%swant\n%s", x.edit, got, x.want)
 		}
+	}
+	const sites = "sites: {ams: {at: [52.4, 4.9], serves: default}, nyc: {at: [40.7, -74]}}"
+	if got := parse(t, text+sites).Diff(parse(t, text+strings.Replace(sites, "-74", "140", 1))).Text(); !strings.Contains(got, "sites.nyc.serves") {
+		t.Errorf("other coordinates: %s", got)
 	}
 	if shown := string(parse(t, text).Effective()); strings.Contains(shown, "-secret") {
 		t.Errorf("a secret is shown:\n%s", shown)
@@ -94,7 +99,7 @@ func BenchmarkDiff(b *testing.B) {
 				if err1 != nil || err2 != nil {
 					b.Fatal(err1, err2)
 				}
-				if d := old.Diff(next); len(d.Changes) < x.changed || d.Text() == "" {
+				if d := old.Diff(next.Config); d.CompareFiles(old, next) != nil || len(d.Changes) < x.changed || d.Text() == "" {
 					b.Fatal("changes are missing")
 				}
 			}

@@ -9,12 +9,15 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
+// maxUncompared is how many of the files that were not compared the text names. The JSON has all.
+const maxUncompared = 10
+
 // Text returns the list of changes for people. It names all services, since a reviewer must not miss a dropped name.
 func (d *Diff) Text() string {
-	if d.IsEqual() {
-		return "The effective configuration does not change.\n"
-	}
 	var b strings.Builder
+	if d.IsEqual() {
+		b.WriteString("The effective configuration does not change.\n")
+	}
 	for _, x := range d.Changes {
 		fmt.Fprintf(&b, "%s %s\n", x.Kind, x.subject())
 		for _, k := range x.Keys {
@@ -31,9 +34,13 @@ func (d *Diff) Text() string {
 		b.WriteString("  The other changes wait for the restart too, unless they are in api or vantage.agents.healthagent.\n")
 	}
 	if len(d.NotCompared) > 0 {
-		fmt.Fprintf(&b, "not compared: %s\n", humanize.Names(d.NotCompared, 3))
-		b.WriteString("  Both versions read the same files, so an edit there is not shown.\n" +
+		fmt.Fprintf(&b, "not compared: %s\n", humanize.Names(d.NotCompared, maxUncompared))
+		b.WriteString("  These files are missing, or both versions read the same copy, so an edit there is not shown.\n" +
 			"  Write paths relative to the configuration file, and keep each version in its own folder.\n")
+	}
+	if len(d.Unread) > 0 {
+		fmt.Fprintf(&b, "not compared, because the versions have no copies of their own: the content of %s\n",
+			humanize.Names(d.Unread, maxUncompared))
 	}
 	return b.String()
 }
@@ -41,6 +48,9 @@ func (d *Diff) Text() string {
 func (x Difference) subject() string {
 	if x.Source != "" {
 		return "discover source " + x.Source
+	}
+	if x.File != "" {
+		return "file " + x.File
 	}
 	if len(x.Services) == 0 {
 		return "settings"
@@ -50,6 +60,8 @@ func (x Difference) subject() string {
 		text = fmt.Sprintf("%d services: %s", len(x.Services), strings.Join(x.Services, ", "))
 	}
 	switch {
+	case len(x.Endpoints) > 0 && x.Check == "":
+		return fmt.Sprintf("%s at %s", text, strings.Join(x.Endpoints, ", "))
 	case len(x.Endpoints) > 0:
 		return fmt.Sprintf("check %s at %s of %s", x.Check, strings.Join(x.Endpoints, ", "), text)
 	case x.Check != "":
@@ -63,6 +75,8 @@ func (x Difference) loss() string {
 	switch {
 	case x.Source != "":
 		return "The failover ends for the names that only this source provides."
+	case x.File != "":
+		return "The failover ends for the names that only this file provides."
 	case x.Check != "" && x.FailoverEnds:
 		return "The failover ends: without a check, an endpoint always counts as up."
 	case x.Check != "":

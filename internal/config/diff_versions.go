@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/config/syntax"
@@ -20,37 +21,66 @@ type VersionReader struct {
 	last    *reloadCache
 }
 
-// Parse is the function Parse for one version. Config.Files has only the other files, with absolute paths, and the
+// Version is one version of a configuration. Its Config.Files has only the other files, with absolute paths, and the
 // patterns that found no file.
-func (r *VersionReader) Parse(path string, text []byte) (*Config, error) {
+type Version struct {
+	*Config
+	path    string
+	folder  *inFolder
+	named   []string // files whose content the configuration uses
+	missing []string // patterns of includes that do not exist
+}
+
+// Parse is the function Parse for one version. An include may be missing, because NodeFile is not in git.
+func (r *VersionReader) Parse(path string, text []byte) (*Version, error) {
 	whole, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
 	}
 	o := r.Options.withDefaults()
-	o.NoSecrets = true
-	folder := &inFolder{FS: o.filesystem, first: whole, name: "the configuration" + filepath.Ext(path)}
+	o.NoSecrets, o.standIn = true, standIn
+	v := &Version{path: path, folder: &inFolder{FS: o.filesystem, first: whole, name: "the configuration" + filepath.Ext(path)}}
+
 	moved := o
-	moved.filesystem, moved.relativePaths = folder, true
-	c, next, err := read(folder.name, moved, cmp.Or(r.last, &reloadCache{}), func(in *input) (string, error) {
-		in.Record(folder.name, string(text))
+	moved.filesystem, moved.relativePaths = v.folder, true
+	moved.noteFile = func(path string) { v.named = append(v.named, path) }
+	moved.standIn = func(root *syntax.Node, pattern string) string {
+		v.missing = append(v.missing, pattern)
+		return standIn(root, pattern)
+	}
+	c, next, err := read(v.folder.name, moved, cmp.Or(r.last, &reloadCache{}), func(in *input) (string, error) {
+		in.Record(v.folder.name, string(text))
 		return string(text), nil
 	})
-	if folder.outside != "" { // the usual advice, to make an empty folder, would hide all included services
-		return nil, fmt.Errorf("%s: include %q: this machine cannot search that folder: "+
-			"write the pattern relative to the configuration file, so that each checkout reads its own files", path, folder.outside)
-	}
 	if err != nil {
 		_, withRealPaths := Parse(path, text, o)
-		return nil, cmp.Or(withRealPaths, err)
+		return nil, errors.Join(cmp.Or(withRealPaths, err), v.noteOnMissing())
 	}
-	r.last = next
+	r.last, v.Config = next, c
 	c.Files = c.Files[1:]
 	for i, name := range c.Files {
-		c.Files[i] = folder.place().Path(name)
+		c.Files[i] = v.folder.place().Path(name)
 	}
-	c.Files = append(c.Files, folder.unmatched...)
-	return c, nil
+	c.Files = append(c.Files, v.folder.unmatched...)
+	return v, nil
+}
+
+// standIn returns the text that replaces a missing include. The keys of a cluster are valid only with the election,
+// which `rota cluster bootstrap` has moved to NodeFile.
+func standIn(root *syntax.Node, pattern string) string {
+	if filepath.Base(pattern) == NodeFile && !root.Get("cluster").Has("election") {
+		return string(NodeKeys{KeyElection: {Raft}}.Text())
+	}
+	return "{}"
+}
+
+// noteOnMissing explains that an error may follow from missing includes. It returns nil if there are none.
+func (v *Version) noteOnMissing() error {
+	if len(v.missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s was read without these includes, which do not exist here: %s",
+		v.path, strings.Join(sortedUnion(v.missing, nil), ", "))
 }
 
 // inFolder is a file system whose working directory is the folder of the first file of a configuration.
@@ -60,7 +90,6 @@ type inFolder struct {
 	name  string // by which the first file is known
 
 	unmatched []string // the patterns that found no file, made absolute
-	outside   string   // an absolute pattern whose folder cannot be searched
 }
 
 func (f *inFolder) place() syntax.Place { return syntax.Place{File: &syntax.File{Name: f.first}} }
@@ -75,11 +104,8 @@ func (f *inFolder) Version(path string) (source.Version, error) {
 
 func (f *inFolder) Glob(pattern string) ([]string, error) {
 	paths, err := f.FS.Glob(f.place().Pattern(pattern))
-	switch {
-	case err == nil && len(paths) == 0:
+	if err == nil && len(paths) == 0 && syntax.HasWildcard(pattern) {
 		f.unmatched = append(f.unmatched, f.place().Pattern(pattern))
-	case err != nil && filepath.IsAbs(pattern) && !errors.Is(err, filepath.ErrBadPattern):
-		f.outside = pattern
 	}
 	for i, path := range paths {
 		if path == f.first {

@@ -191,13 +191,14 @@ func optional(s scalar) scalar {
 }
 
 var (
-	plainText = scalar{want: "a text", json: "string", parse: lines(4096)}
-	long      = scalar{want: "a text", json: "string"}
-	required  = scalar{want: "a text", json: "string", parse: filledLine}
-	pathname  = scalar{want: "a path", json: "string", parse: filledLine, doubt: unexpanded}
-	boolean   = scalar{want: "true or false", json: "boolean", words: []string{"true", "false"}}
-	percent   = scalar{want: "a percentage such as 50%", json: "string", pattern: percentForm.String(), parse: parsed(parsePercent)}
-	ttl       = scalar{
+	plainText  = scalar{want: "a text", json: "string", parse: lines(4096)}
+	long       = scalar{want: "a text", json: "string"}
+	required   = scalar{want: "a text", json: "string", parse: filledLine}
+	pathname   = scalar{want: "a path", json: "string", parse: filledLine, doubt: unexpanded, input: true}
+	outputPath = scalar{want: "a path", json: "string", parse: filledLine, doubt: unexpanded} // to which rota writes
+	boolean    = scalar{want: "true or false", json: "boolean", words: []string{"true", "false"}}
+	percent    = scalar{want: "a percentage such as 50%", json: "string", pattern: percentForm.String(), parse: parsed(parsePercent)}
+	ttl        = scalar{
 		want: "seconds, or a duration such as 30s", json: "string", pattern: durationForm + "|^[0-9]+$", parse: parsed(parseTTL),
 	}
 	interval = duration(50*time.Millisecond, 7*day)

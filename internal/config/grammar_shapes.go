@@ -119,6 +119,7 @@ type scalar struct {
 	words      []string
 	secret     bool // the text is never shown
 	null       bool // there may be none
+	input      bool // the text is the path of a file that rota reads
 	from       *float64
 	to         *float64
 }
@@ -299,6 +300,9 @@ func (s scalar) check(x *examiner, n *syntax.Node, what string) {
 		if err := s.parseCheck(x.checks, n.Text); err != nil {
 			x.refuse(n, "", "%s: %v", what, err)
 		}
+	}
+	if s.input && x.o.noteFile != nil {
+		x.o.noteFile(n.At.Path(n.Text))
 	}
 	if s.doubt != nil && !n.Bad {
 		if warning, hint := s.doubt(n.Text); warning != "" {

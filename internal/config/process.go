@@ -42,7 +42,7 @@ var nodeKeys = []field{
 	{key: "name", doc: "Default: the host name.", shape: required, bind: to(func(n *Node) any { return &n.Name })},
 	{key: "site", doc: "Site of this node. Default: the name.", shape: required, bind: to(func(n *Node) any { return &n.Site })},
 	{
-		key: "data_dir", doc: "Default: $STATE_DIRECTORY, else rota-data.", shape: pathname,
+		key: "data_dir", doc: "Default: $STATE_DIRECTORY, else rota-data.", shape: outputPath,
 		bind: toPath(func(n *Node) *string { return &n.DataDir }),
 	},
 	{
@@ -198,7 +198,7 @@ var logKeys = []field{
 		key: "format", doc: "auto (default): journald under systemd, colour on a terminal, JSON elsewhere.",
 		shape: word("auto", "terminal", "json", "journald"), bind: to(func(l *Log) any { return &l.Format }),
 	},
-	{key: "file", doc: "Default: standard error.", shape: pathname, bind: toPath(func(l *Log) *string { return &l.File })},
+	{key: "file", doc: "Default: standard error.", shape: outputPath, bind: toPath(func(l *Log) *string { return &l.File })},
 }
 
 func readLog(in *input, n *syntax.Node) Log {

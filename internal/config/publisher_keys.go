@@ -509,7 +509,7 @@ func (k *declaredKeys) Number(to *int, key string, from, most int, doc string) {
 
 // Path is a file.
 func (k *declaredKeys) Path(to *string, key, doc string) {
-	k.add(field{key: key, doc: doc, shape: pathname, must: true}, func(*syntax.Node) { *to = k.r.path(key) }, showing(key, to))
+	k.add(field{key: key, doc: doc, shape: outputPath, must: true}, func(*syntax.Node) { *to = k.r.path(key) }, showing(key, to))
 }
 
 // Command is a program and its arguments.

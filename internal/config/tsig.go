@@ -175,6 +175,7 @@ func buildKey(in *input, at syntax.Place, s Secret, want tsigkey.Key, r keyRules
 	}
 	out := Key{Name: parsed, Algorithm: tsigkey.CanonicalAlgorithm(algorithm), Secret: text.NewSecret(strings.Join(strings.Fields(k.Secret), ""), s.Source())}
 	if unread {
+		out.Secret = s // a diff must see an edit of a secret that stands in the configuration
 		out.Guessed = Guessed{Name: want.Name == "", Algorithm: want.Algorithm == "", AllowWeak: r.weak && want.Algorithm == ""}
 		if in.o.KeyNames {
 			nameKey(in, &out, s, r)

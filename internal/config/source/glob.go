@@ -209,10 +209,19 @@ func folderError(folder string, err error) error {
 		if target, err := os.Readlink(folder); err == nil {
 			return fmt.Errorf("folder %s is a link to %s, which is not there: put that back, or remove the link", folder, target)
 		}
-		return fmt.Errorf("folder %s is not there: put it back, or make an empty one if nothing is to be included", folder)
+		return missingFolder(folder)
 	}
 	return fmt.Errorf("folder %s: %w", folder, plainPathError(err))
 }
+
+// missingFolder is fs.ErrNotExist with advice.
+type missingFolder string
+
+func (f missingFolder) Error() string {
+	return "folder " + string(f) + " is not there: put it back, or make an empty one if nothing is to be included"
+}
+
+func (missingFolder) Unwrap() error { return fs.ErrNotExist }
 
 // literal returns the name that a part of a pattern stands for when it can match only that one.
 func literal(part string) (string, bool) {

@@ -1,7 +1,9 @@
 package syntax
 
 import (
+	"cmp"
 	"errors"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,7 +52,11 @@ func (p *Parser) Load(name, text string) *Node {
 // include merges the files that a pattern names into root.
 func (p *Parser) include(root, pattern *Node) *Node {
 	paths, err := p.in.Glob(pattern.At.Pattern(pattern.Text))
+	isMissing := errors.Is(err, fs.ErrNotExist) || err == nil && len(paths) == 0 && !HasWildcard(pattern.Text)
 	switch {
+	case isMissing && p.o.StandIn != nil:
+		text := p.o.StandIn(root, pattern.At.Pattern(pattern.Text))
+		return p.merge(root, cmp.Or(p.Load(pattern.At.Path(pattern.Text), text), &Node{Kind: Null}), "")
 	case errors.Is(err, filepath.ErrBadPattern):
 		p.in.Fail(pattern.At, "", "include %q: malformed pattern", pattern.Text)
 		return root
@@ -58,7 +64,7 @@ func (p *Parser) include(root, pattern *Node) *Node {
 		// What could not be seen is unknown. Taken for empty, it would remove services from the DNS.
 		p.in.Fail(pattern.At, "", "include %q: %v", pattern.Text, err)
 		return root
-	case len(paths) == 0 && !strings.ContainsAny(pattern.Text, `*?[`):
+	case isMissing:
 		p.in.Fail(pattern.At, "", "include %q: no such file", pattern.Text)
 	}
 	for part := range strings.SplitSeq(pattern.Text, "/") {
@@ -94,6 +100,9 @@ func (p *Parser) include(root, pattern *Node) *Node {
 	}
 	return root
 }
+
+// HasWildcard reports whether a pattern can match several files.
+func HasWildcard(pattern string) bool { return strings.ContainsAny(pattern, `*?[`) }
 
 // merge joins two trees: maps deep, lists one after the other; a scalar that both set is an error.
 func (p *Parser) merge(a, b *Node, path string) *Node {
