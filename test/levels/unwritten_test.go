@@ -139,7 +139,7 @@ func allOutputs(t *testing.T, x *cluster) string {
 	views := viewsOfName(t, x)
 	var journal incident.Journal
 	journal.Observe(x.Sources.View())
-	for _, each := range journal.List(nil, x.Sources.Now()) {
+	for _, each := range journal.List(incident.Query{}, x.Sources.Now()) {
 		views["incidents"] += each.Text()
 	}
 	return strings.Join(slices.Sorted(maps.Values(views)), "\n")
