@@ -89,6 +89,9 @@ func newConfigDiffCommand(ui *console) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if old, err = reader.Align(old); err != nil {
+			return err
+		}
 		d := configfile.Diff(old.Config, next.Config)
 		if err := d.CompareFiles(old, next); err != nil {
 			return err

@@ -122,7 +122,7 @@ type Options struct {
 	// See VersionReader.
 	relativePaths bool
 	standIn       func(root *syntax.Node, pattern string) string
-	noteFile      func(path string) // gets each value of the shape pathname
+	noteFile      func(path string) // gets the path of each file whose content the configuration uses
 }
 
 func (o Options) withDefaults() Options {

@@ -1,7 +1,9 @@
 package config
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 
@@ -13,11 +15,13 @@ import (
 
 // CompareFiles adds to the diff of two versions which of their files differ, and which could not be compared.
 func (d *Diff) CompareFiles(old, next *Version) error {
-	for _, pair := range [][2]*Version{{old, next}, {next, old}} {
-		if err := d.addMissingIncludes(pair[0], pair[1]); err != nil {
-			return err
+	for _, pattern := range next.missing {
+		// If the old version lacks the file too, it is outside git. Otherwise the edit has a typo, or has deleted the file.
+		if !slices.Contains(old.missing, pattern) && !isNodeFile(pattern) {
+			return fmt.Errorf("%s: include %q: no such file: add it, or correct the include", next.path, pattern)
 		}
 	}
+	d.NotCompared = slices.Concat(old.missing, next.missing)
 	for _, path := range old.Files {
 		if slices.Contains(next.Files, path) {
 			d.NotCompared = append(d.NotCompared, path)
@@ -28,7 +32,11 @@ func (d *Diff) CompareFiles(old, next *Version) error {
 	}
 	// A service that both versions share is built only once, so only one version may know the files that it names.
 	for _, path := range sortedUnion(old.named, next.named) {
-		if !old.hasValuesOf(path) && !next.hasValuesOf(path) && !d.compareFile(path, old.folder, next.folder) {
+		switch {
+		case old.hasValuesOf(path), next.hasValuesOf(path), d.compareFile(path, old.folder, next.folder):
+		case old.folder.has(path) && !next.folder.has(path): // the edit may have deleted it
+			d.NotCompared = append(d.NotCompared, path)
+		default:
 			d.Unread = append(d.Unread, path)
 		}
 	}
@@ -41,25 +49,16 @@ func sortedUnion(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// addMissingIncludes lists the includes that neither folder has. If the other folder has the file, the edit may have
-// deleted it by mistake, and rota would refuse that version.
-func (d *Diff) addMissingIncludes(v, other *Version) error {
-	for _, pattern := range v.missing {
-		if found, _ := other.folder.Glob(pattern); len(found) > 0 {
-			return fmt.Errorf("%s: include %q: no such file, although the other version has it: "+
-				"put it back, or remove the include", v.path, pattern)
-		}
-		d.NotCompared = append(d.NotCompared, pattern)
-	}
-	return nil
-}
-
 // compareTargets compares the files of one pattern of a discover block.
 func (d *Diff) compareTargets(pattern string, old, next *inFolder) {
+	if whole := old.place().Pattern(pattern); whole == next.place().Pattern(pattern) {
+		d.NotCompared = append(d.NotCompared, whole)
+		return
+	}
 	was, errOld := old.Glob(pattern)
 	now, errNext := next.Glob(pattern)
-	isShared := old.place().Pattern(pattern) == next.place().Pattern(pattern)
-	if isShared || errOld != nil || errNext != nil || len(was)+len(now) == 0 {
+	isUnknown := func(err error) bool { return err != nil && !errors.Is(err, fs.ErrNotExist) } // git keeps no empty folder
+	if isUnknown(errOld) || isUnknown(errNext) || len(was)+len(now) == 0 {
 		d.NotCompared = append(d.NotCompared, pattern)
 		return
 	}
@@ -97,6 +96,11 @@ func (d *Diff) compareFile(path string, old, next *inFolder) bool {
 		d.addFile(kindChanged, path)
 	}
 	return true
+}
+
+func (f *inFolder) has(path string) bool {
+	_, _, err := f.Read(path, source.MaxSize)
+	return err == nil
 }
 
 func (d *Diff) addFile(kind, path string) {

@@ -24,6 +24,9 @@ func diffOfFolders(old, next tree) (*Diff, error) {
 	if err != nil {
 		return nil, err
 	}
+	if was, err = r.Align(was); err != nil {
+		return nil, err
+	}
 	d := was.Diff(now.Config)
 	return d, d.CompareFiles(was, now)
 }
@@ -36,10 +39,11 @@ sites: {ams: {serves: [default, {file: nets}]}}
 discover: [{type: file, path: targets/*.json, service: "{job}.example.org"}]
 services:
   www.example.org: {endpoints: [192.0.2.1], check: {type: https, ca: ca.crt, auth: {bearer: {file: token}}}}
+  www.example.net: {endpoints: [192.0.2.1], publish: "rfc2136://192.0.2.53/example.net?key=file:tsig.key"}
 `
-	const absent = "absent"
+	const absent, noInclude = "absent", `/new/rota.yaml: include "a.yaml": no such file`
 	checkout := tree{
-		"rota.yaml": text, "zone": "mail A 192.0.2.25", "nets": "10.0.0.0/8", "ca.crt": "first", "token": "first",
+		"rota.yaml": text, "zone": "mail A 192.0.2.25", "nets": "10.0.0.0/8", "ca.crt": "first", "token": "first", "tsig.key": "first",
 		"targets/a.json": "[]", "targets/b.json": "[]",
 	}
 	edited := func(edit tree) tree {
@@ -51,7 +55,7 @@ services:
 	noTargets := tree{"targets/a.json": absent, "targets/b.json": absent}
 	ofCluster := tree{"rota.yaml": text + "cluster: {join: [\"192.0.2.9:3648\"]}\ninclude: node.yaml"}
 	withNodeFile := edited(ofCluster)
-	withNodeFile[NodeFile] = "cluster: {election: raft}"
+	withNodeFile[NodeFile] = "cluster: {election: raft}\nnode: {name: fra1}"
 	withElection := tree{"rota.yaml": text + "cluster: {election: raft}\ninclude: node.yaml"}
 
 	for name, c := range map[string]struct {
@@ -65,13 +69,18 @@ services:
 		"networks of a site":  {nil, tree{"nets": "10.0.0.0/9"}, "changed settings\n  ~ sites.ams.serves", false},
 		"CA":                  {nil, tree{"ca.crt": "second"}, "changed file ca.crt\n$", false},
 		"secret":              {nil, tree{"token": "second"}, "changed file token\n$", false},
-		"secret outside git":  {nil, tree{"token": absent}, "The effective .*\nnot compared, .* the content of token\n$", true},
+		"secret outside git":  {tree{"token": absent}, nil, "The effective .*\nnot compared, .* the content of token\n$", true},
+		"deleted CA":          {nil, tree{"ca.crt": absent}, "not compared: ca.crt\n", false},
+		"key in a URL":        {nil, tree{"tsig.key": "second"}, "changed file tsig.key\n$", false},
 		"targets":             {nil, tree{"targets/a.json": "[{}]"}, "changed file targets/a.json\n$", false},
 		"renamed targets":     {nil, tree{"targets/a.json": absent, "targets/c.json": "[]"}, "removed file targets/a.json\n.*\nadded file targets/c.json\n$", false},
 		"targets outside git": {noTargets, noTargets, `not compared: targets/\*.json\n`, false},
 		"file of a cluster":   {ofCluster, ofCluster, "not compared: node.yaml\n", false},
 		"shared election":     {withElection, withElection, "not compared: node.yaml\n", false},
-		"deleted include":     {withNodeFile, ofCluster, `/new/rota.yaml: include "node.yaml": no such file, although`, false},
+		"deleted include":     {tree{"rota.yaml": text + "include: a.yaml", "a.yaml": "{}"}, tree{"rota.yaml": text + "include: a.yaml"}, noInclude, false},
+		"typo in an include":  {nil, tree{"rota.yaml": text + "include: a.yaml"}, noInclude, false},
+		"node against git":    {withNodeFile, ofCluster, "not compared: node.yaml\n", false},
+		"git against node":    {ofCluster, withNodeFile, "not compared: node.yaml\n", false},
 		"typo in a cluster":   {ofCluster, tree{"rota.yaml": ofCluster["rota.yaml"] + "\nlogg: {}"}, `/new/rota.yaml:\d+:1: unknown key "logg"`, false},
 	} {
 		d, err := diffOfFolders(edited(c.old), edited(c.next))

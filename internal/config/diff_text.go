@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -35,11 +36,13 @@ func (d *Diff) Text() string {
 	}
 	if len(d.NotCompared) > 0 {
 		fmt.Fprintf(&b, "not compared: %s\n", humanize.Names(d.NotCompared, maxUncompared))
-		b.WriteString("  These files are missing, or both versions read the same copy, so an edit there is not shown.\n" +
-			"  Write paths relative to the configuration file, and keep each version in its own folder.\n")
+		b.WriteString("  These files are missing, or both versions read the same copy, so an edit there is not shown.\n")
+	}
+	if slices.ContainsFunc(d.NotCompared, filepath.IsAbs) {
+		b.WriteString("  Write paths relative to the configuration file, and keep each version in its own folder.\n")
 	}
 	if len(d.Unread) > 0 {
-		fmt.Fprintf(&b, "not compared, because the versions have no copies of their own: the content of %s\n",
+		fmt.Fprintf(&b, "not compared, because a version has no copy of its own: the content of %s\n",
 			humanize.Names(d.Unread, maxUncompared))
 	}
 	return b.String()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/config/source"
@@ -19,6 +20,8 @@ import (
 type VersionReader struct {
 	Options Options
 	last    *reloadCache
+
+	lacksNodeFile bool // in some version, so the others are read without it too
 }
 
 // Version is one version of a configuration. Its Config.Files has only the other files, with absolute paths, and the
@@ -26,6 +29,7 @@ type VersionReader struct {
 type Version struct {
 	*Config
 	path    string
+	text    []byte
 	folder  *inFolder
 	named   []string // files whose content the configuration uses
 	missing []string // patterns of includes that do not exist
@@ -39,7 +43,8 @@ func (r *VersionReader) Parse(path string, text []byte) (*Version, error) {
 	}
 	o := r.Options.withDefaults()
 	o.NoSecrets, o.standIn = true, standIn
-	v := &Version{path: path, folder: &inFolder{FS: o.filesystem, first: whole, name: "the configuration" + filepath.Ext(path)}}
+	v := &Version{path: path, text: text}
+	v.folder = &inFolder{FS: o.filesystem, first: whole, name: "the configuration" + filepath.Ext(path), hidesNodeFile: r.lacksNodeFile}
 
 	moved := o
 	moved.filesystem, moved.relativePaths = v.folder, true
@@ -57,6 +62,7 @@ func (r *VersionReader) Parse(path string, text []byte) (*Version, error) {
 		return nil, errors.Join(cmp.Or(withRealPaths, err), v.noteOnMissing())
 	}
 	r.last, v.Config = next, c
+	r.lacksNodeFile = r.lacksNodeFile || slices.ContainsFunc(v.missing, isNodeFile)
 	c.Files = c.Files[1:]
 	for i, name := range c.Files {
 		c.Files[i] = v.folder.place().Path(name)
@@ -65,10 +71,26 @@ func (r *VersionReader) Parse(path string, text []byte) (*Version, error) {
 	return v, nil
 }
 
+// Align returns a version that was read first as it must be compared with the later versions.
+func (r *VersionReader) Align(v *Version) (*Version, error) {
+	if r.lacksNodeFile && slices.ContainsFunc(v.Files, isNodeFile) {
+		return r.Parse(v.path, v.text)
+	}
+	return v, nil
+}
+
+func isNodeFile(path string) bool { return filepath.Base(path) == NodeFile }
+
+func (in *input) noteFile(path string) {
+	if in.o.noteFile != nil {
+		in.o.noteFile(path)
+	}
+}
+
 // standIn returns the text that replaces a missing include. The keys of a cluster are valid only with the election,
 // which `rota cluster bootstrap` has moved to NodeFile.
 func standIn(root *syntax.Node, pattern string) string {
-	if filepath.Base(pattern) == NodeFile && !root.Get("cluster").Has("election") {
+	if isNodeFile(pattern) && !root.Get("cluster").Has("election") {
 		return string(NodeKeys{KeyElection: {Raft}}.Text())
 	}
 	return "{}"
@@ -89,7 +111,8 @@ type inFolder struct {
 	first string // absolute
 	name  string // by which the first file is known
 
-	unmatched []string // the patterns that found no file, made absolute
+	hidesNodeFile bool
+	unmatched     []string // the patterns that found no file, made absolute
 }
 
 func (f *inFolder) place() syntax.Place { return syntax.Place{File: &syntax.File{Name: f.first}} }
@@ -103,6 +126,9 @@ func (f *inFolder) Version(path string) (source.Version, error) {
 }
 
 func (f *inFolder) Glob(pattern string) ([]string, error) {
+	if f.hidesNodeFile && isNodeFile(pattern) && !syntax.HasWildcard(pattern) {
+		return nil, nil
+	}
 	paths, err := f.FS.Glob(f.place().Pattern(pattern))
 	if err == nil && len(paths) == 0 && syntax.HasWildcard(pattern) {
 		f.unmatched = append(f.unmatched, f.place().Pattern(pattern))

@@ -301,8 +301,8 @@ func (s scalar) check(x *examiner, n *syntax.Node, what string) {
 			x.refuse(n, "", "%s: %v", what, err)
 		}
 	}
-	if s.input && x.o.noteFile != nil {
-		x.o.noteFile(n.At.Path(n.Text))
+	if s.input {
+		x.noteFile(n.At.Path(n.Text))
 	}
 	if s.doubt != nil && !n.Bad {
 		if warning, hint := s.doubt(n.Text); warning != "" {

@@ -125,6 +125,7 @@ func (in *input) readSource(at syntax.Place, what, form, name string, limit int)
 	case "file":
 		c.path = at.Path(name)
 		c.from = "file:" + c.path
+		in.noteFile(c.path)
 	case "credential":
 		var ok bool
 		if c.path, ok = in.o.credentialFile(name); !ok && !in.o.NoSecrets {

@@ -318,6 +318,7 @@ func marshalKey(key crypto.Signer) ([]byte, error) {
 
 // parseKey returns the first private key in a PEM file.
 func parseKey(b []byte) (crypto.Signer, error) {
+	b = files.DecodePEM(b)
 	for {
 		var block *pem.Block
 		if block, b = pem.Decode(b); block == nil {
@@ -355,6 +356,7 @@ func parseKey(b []byte) (crypto.Signer, error) {
 // parseCerts returns all certificates in a PEM file, in order.
 func parseCerts(b []byte, most int) ([]*x509.Certificate, error) {
 	var out []*x509.Certificate
+	b = files.DecodePEM(b)
 	for {
 		var block *pem.Block
 		if block, b = pem.Decode(b); block == nil {

@@ -10,10 +10,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/pem"
 	"errors"
 	"io"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
@@ -492,3 +494,12 @@ leaf mail "/CN=mail"`
 }
 
 func listOf(names ...string) func() []string { return func() []string { return names } }
+
+func TestCertificatesThatWereJoinedWithCat(t *testing.T) {
+	server := httptest.NewTLSServer(nil) // only for its certificate
+	server.Close()
+	cut := strings.TrimSpace(string(pem.EncodeToMemory(&pem.Block{Type: pemCert, Bytes: server.Certificate().Raw})))
+	if certs, err := parseCerts([]byte(cut+cut+"\n\ufeff"+cut), 3); len(certs) != 3 {
+		t.Errorf("%d certificates: %v", len(certs), err)
+	}
+}

@@ -132,7 +132,7 @@ func (m *Message) addRunbook(service, runbook string) {
 var (
 	webURL      = regexp.MustCompile(`^((?i:https?)://[\w.:\[\]-]+)([/?#]\S*)?$`)
 	mayBeMarkup = regexp.MustCompile(`[^\w.~:/?#&=%+,;@!$'()*-]+`)
-	callsPeople = regexp.MustCompile(`(?i)@(channel|here|all|everyone)\b`)
+	callsPeople = regexp.MustCompile(`(?i)@((?:channel|here|all|everyone)(?:$|[^\w-]))`)
 )
 
 // runbookLink returns the link for a runbook that is an http or https URL. A chat shows it outside the code block, so

@@ -120,7 +120,7 @@ func TestRunbookStaysText(t *testing.T) {
 		"HTTP://[2001:db8::1]:8080":                 "HTTP://[2001:db8::1]:8080",
 		"https://wiki/@team/DNS_(ä)":                "https://wiki/@team/DNS_(%C3%A4)",
 		"https://wiki/@ops/dns#!/x":                 "https://wiki/@ops/dns#!/x",
-		"https://wiki/@channel/@allies":             "https://wiki/%40channel/@allies",
+		"https://wiki/@channel/@all-hands":          "https://wiki/%40channel/@all-hands",
 		"https://wiki/<!channel>`*[a](b)|":          "https://wiki/%3C!channel%3E%60*%5Ba%5D(b)%7C",
 		"call the DBA, @channel":                    "",
 		"https://wiki/dns @channel":                 "",

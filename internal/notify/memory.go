@@ -26,7 +26,7 @@ func rank(kind string) int {
 const warmup = "warmup"
 
 const (
-	maxEntries = 500 // and reserve more for each step of weight, so that many problems of one kind hide no worse one
+	maxEntries = 460 // and reserve more for each step of weight, so that many problems of one kind hide no worse one
 	reserve    = 30
 	maxName    = 300 // bytes
 )

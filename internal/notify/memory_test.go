@@ -141,7 +141,7 @@ func TestWhatIsTold(t *testing.T) {
 		{"another zone fails", situation{{0, h, "failing bind a"}, {10 * m, h, "failing bind b"}}, 30 * m, nil, "3m15s bind a cannot be written (1, 0 over)\n13m15s bind b cannot be written (2, 0 over)"},
 		{
 			"worse problems than the many that are known", tooMany, 30 * m, nil,
-			"15s w000 is in PANIC, and 529 other new problems (50, 0 over)\n13m15s bind a cannot be written (50, 0 over)\n20m15s b is DOWN (50, 0 over)",
+			"15s w000 is in PANIC, and 489 other new problems (50, 0 over)\n13m15s bind a cannot be written (50, 0 over)\n20m15s b is DOWN (50, 0 over)",
 		},
 		{"a service without verdicts", situation{{0, 5 * m, "down a"}, {5 * m, 2 * h, "warmup a"}}, h, nil, "15s a is DOWN (1, 0 over)"},
 		{

@@ -89,7 +89,7 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 		}
 		if x := e.missed; x.harm > e.harm.harm {
 			missed := Past{ID: e.ID, Name: e.Name, Kind: x.kind, Since: x.since, Until: x.until, harm: x.harm, was: x.was}
-			missed.labels = new(runbookRoom(maxRunbookBytes)).labels(x.labels, spareRoom(e.ID, e.Name)) // the same as in an alert that is on time
+			missed.labels = new(runbookRoom(maxRunbookBytes)).labels(x.labels, spareRoom(e.ID, e.Name)) // it is not stored
 			out.Missed = append(out.Missed, missed)
 		}
 	}

@@ -51,8 +51,8 @@ func DecodePEM(content []byte) []byte {
 // certificateStart matches the first line of a certificate, and what precedes it there.
 var certificateStart = regexp.MustCompile(`([^\n]*?)(-----BEGIN [A-Z0-9 ]*CERTIFICATE-----)`)
 
-// UnreadableCertificates returns the lines on which certificates begin that ReadCAs leaves out. A line that begins with
-// # is a comment.
+// UnreadableCertificates returns the lines on which certificates begin that ReadCAs leaves out. A certificate after
+// a lone # is commented out.
 func UnreadableCertificates(content []byte) (lines []int) {
 	text := strings.ReplaceAll(textfile.Decode(string(content)), byteOrderMark, "")
 	line, counted := 1, 0
@@ -65,7 +65,8 @@ func UnreadableCertificates(content []byte) (lines []int) {
 		line, counted = line+strings.Count(text[counted:start], "\n"), start
 		isInPlace := before == "" || strings.HasSuffix(before, "-----")
 		isRead := isInPlace && x509.NewCertPool().AppendCertsFromPEM(DecodePEM([]byte(text[start:end])))
-		if !isRead && !strings.HasPrefix(before, "#") {
+		isComment := strings.TrimSpace(before) == "#"
+		if !isRead && !isComment {
 			lines = append(lines, line)
 		}
 	}

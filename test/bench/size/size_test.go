@@ -91,6 +91,7 @@ var afterStart = []measurement{
 	{"status --nagios, likewise", cost(func(*node) []string { return []string{"status", "--nagios"} })},
 	{"the overview page, likewise", page("/")},
 	{"the page of a service, likewise", page("/services/" + name(1))},
+	{"reload of all services, likewise", (*node).reloadAll},
 	{"restart, until an answer", (*node).restart},
 	{"the same, until the API answers", (*node).waitForAPI},
 }
