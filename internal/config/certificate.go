@@ -106,7 +106,7 @@ func checkAuthority(in *input, n *syntax.Node) {
 // warnOfUnreadableCAs names the first certificate that rota leaves out of a bundle.
 func (in *input) warnOfUnreadableCAs(at syntax.Place, file string, text []byte) {
 	if lines := files.UnreadableCertificates(text); len(lines) > 0 {
-		in.Warn(at, "copy the certificate into the file again, or remove it",
+		in.Warn(at, "write the certificate again with `openssl x509`, or remove it",
 			"%s: the certificate on line %d cannot be read, so rota does not trust it (%s in all)",
 			file, lines[0], humanize.Count(len(lines), "unreadable certificate"))
 	}

@@ -32,11 +32,8 @@ func (d *Diff) CompareFiles(old, next *Version) error {
 	}
 	// A service that both versions share is built only once, so only one version may know the files that it names.
 	for _, path := range sortedUnion(old.named, next.named) {
-		switch {
-		case old.hasValuesOf(path), next.hasValuesOf(path), d.compareFile(path, old.folder, next.folder):
-		case old.folder.has(path) && !next.folder.has(path): // the edit may have deleted it
-			d.NotCompared = append(d.NotCompared, path)
-		default:
+		isCompared := old.hasValuesOf(path) || next.hasValuesOf(path) || d.compareFile(path, old.folder, next.folder)
+		if !isCompared {
 			d.Unread = append(d.Unread, path)
 		}
 	}
@@ -96,11 +93,6 @@ func (d *Diff) compareFile(path string, old, next *inFolder) bool {
 		d.addFile(kindChanged, path)
 	}
 	return true
-}
-
-func (f *inFolder) has(path string) bool {
-	_, _, err := f.Read(path, source.MaxSize)
-	return err == nil
 }
 
 func (d *Diff) addFile(kind, path string) {

@@ -70,7 +70,7 @@ services:
 		"CA":                  {nil, tree{"ca.crt": "second"}, "changed file ca.crt\n$", false},
 		"secret":              {nil, tree{"token": "second"}, "changed file token\n$", false},
 		"secret outside git":  {tree{"token": absent}, nil, "The effective .*\nnot compared, .* the content of token\n$", true},
-		"deleted CA":          {nil, tree{"ca.crt": absent}, "not compared: ca.crt\n", false},
+		"server against git":  {nil, tree{"token": absent}, "The effective .*\nnot compared, .* the content of token\n$", true},
 		"key in a URL":        {nil, tree{"tsig.key": "second"}, "changed file tsig.key\n$", false},
 		"targets":             {nil, tree{"targets/a.json": "[{}]"}, "changed file targets/a.json\n$", false},
 		"renamed targets":     {nil, tree{"targets/a.json": absent, "targets/c.json": "[]"}, "removed file targets/a.json\n.*\nadded file targets/c.json\n$", false},

@@ -49,7 +49,7 @@ func DecodePEM(content []byte) []byte {
 }
 
 // certificateStart matches the first line of a certificate, and what precedes it there.
-var certificateStart = regexp.MustCompile(`([^\n]*?)(-----BEGIN [A-Z0-9 ]*CERTIFICATE-----)`)
+var certificateStart = regexp.MustCompile(`([^\n]*?)(-----BEGIN [A-Z0-9 ]*CERTIFICATE-----)[ \t\r]*\n`)
 
 // UnreadableCertificates returns the lines on which certificates begin that ReadCAs leaves out. A certificate after
 // a lone # is commented out.

@@ -73,6 +73,7 @@ func TestBundleThatWasJoinedWithCat(t *testing.T) {
 		"both":             {byteOrderMark + cut + byteOrderMark + cut, 2, nil},
 		"commented out":    {whole + "#" + whole, 1, nil},
 		"after a comment":  {whole + "# the end" + whole, 1, []int{second}},
+		"in a comment":     {"# Paste from -----BEGIN CERTIFICATE----- on.\n" + whole, 1, nil},
 		"indented":         {whole + " " + whole, 1, []int{second}},
 		"cut off":          {whole + whole[:200] + "\n" + whole, 2, []int{second}},
 		"damaged":          {cut + strings.Replace(whole, "\nMI", "\nM", 1), 1, []int{second - 1}},
