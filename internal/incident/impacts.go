@@ -13,12 +13,13 @@ import (
 
 // ServiceImpact says what an incident meant for the clients of one service.
 type ServiceImpact struct {
-	Service  string        `json:"service"`
-	Impact   Impact        `json:"impact" enum:"outage,failover,unknown,none"`
-	Clients  string        `json:"clients" doc:"The impact in words."`
-	Affected time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers gave a failing address, or none."`
-	AtLeast  bool          `json:"at_least,omitempty" doc:"It may have been longer than affected_ns."`
-	Failures int           `json:"failures,omitempty" doc:"The number of failures that affected_ns adds up."`
+	Service    string        `json:"service"`
+	Impact     Impact        `json:"impact" enum:"outage,failover,unknown,none"`
+	Clients    string        `json:"clients" doc:"The impact in words."`
+	Affected   time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers gave a failing address, or none."`
+	AtLeast    bool          `json:"at_least,omitempty" doc:"It may have been longer than affected_ns."`
+	Failures   int           `json:"failures,omitempty" doc:"The number of failures that affected_ns adds up."`
+	Unrecorded bool          `json:"shared,omitempty" doc:"The service has no record of its own, so its impact is unknown."`
 
 	Failed []netip.Addr `json:"failed,omitempty" doc:"The endpoints of the service that have failed."`
 }
@@ -52,7 +53,7 @@ func (e *entry) impacts(names []string, now time.Time) (out []ServiceImpact) {
 			p := &r.Episode
 			t := p.totals(now)
 			s = ServiceImpact{Impact: t.Impact, Affected: t.shownAffected(), AtLeast: t.AtLeast, Failures: p.Number}
-			s.Clients = p.clientsText(t, len(r.failed) > 0)
+			s.Clients, s.Unrecorded = p.clientsText(t, len(r.failed) > 0), p.Unexamined
 			known[r.result] = s
 		}
 		s.Service, s.Failed = name, r.failed

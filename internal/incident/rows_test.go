@@ -237,7 +237,7 @@ func TestNamesGetTheirResultWhenThePublisherHasWritten(t *testing.T) {
 	}
 	n.Sources.Publishers = func() []status.PublisherStatus { return writing }
 	n.fail(0, first)
-	if got := n.journal.List(Query{Service: "s00699.example.org."}, n.now())[0].Shown(); got.Impact != ImpactUnknown {
+	if got := n.journal.List(Query{Service: "s00699.example.org."}, n.now())[0].Shown(); got.Impact != ImpactUnknown || !got.Unrecorded {
 		t.Errorf("during the write: %+v", got)
 	}
 	n.Sources.Publishers = live
