@@ -150,10 +150,11 @@ func TestStatementsAboutClientsAgreeWithTheDNS(t *testing.T) {
 		"follower":        {"bind", 3, (*nodetest.Cluster).AwaitFollower, false, unknown, unknown},
 		"slow DNS": {"bind", 1, func(c *nodetest.Cluster) *nodetest.Node {
 			bind := c.Servers["bind"]
-			bind.OnWrite = func(ctx context.Context, _ *nodetest.Node, b provider.Batch) (int, error) {
+			writeSlowly := func(ctx context.Context, _ *nodetest.Node, b provider.Batch) (int, error) {
 				time.Sleep(4 * time.Second)
 				return bind.Backend.Write(ctx, b)
 			}
+			bind.Set(func() { bind.OnWrite = writeSlowly })
 			return c.AwaitLeader()
 		}, false, yes, no},
 		"DNS that refuses": {"bind", 1, func(c *nodetest.Cluster) *nodetest.Node {

@@ -130,8 +130,11 @@ func (w backend) Write(ctx context.Context, b provider.Batch) (int, error) {
 	if err := w.CheckRight(ctx, b.Zone, rota.Key{}); err != nil {
 		return 0, err
 	}
-	if w.OnWrite != nil {
-		return w.OnWrite(ctx, w.from.node, b)
+	w.mu.Lock()
+	onWrite := w.OnWrite
+	w.mu.Unlock()
+	if onWrite != nil {
+		return onWrite(ctx, w.from.node, b)
 	}
 	return w.Backend.Write(ctx, b)
 }
