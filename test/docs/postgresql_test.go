@@ -99,8 +99,10 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 func rebuild(t *testing.T, server *session) string {
 	t.Helper()
 	var commands []string
-	for _, s := range steps(blocksOf(t, postgreSQLGuide+"#when-the-main-site-returns")[1]) {
-		commands = append(commands, s.command)
+	for line := range strings.SplitSeq(blocksOf(t, postgreSQLGuide+"#when-the-main-site-returns")[1].text, "\n") {
+		if prompt := machinePrompt.FindStringSubmatch(line); prompt != nil {
+			commands = append(commands, prompt[2])
+		}
 	}
 	return server.output(t, strings.Join(commands, "; "))
 }
