@@ -356,14 +356,10 @@ func TestKubernetesServiceRefused(t *testing.T) {
 		if n := f.Writes() - writes; n > 200 {
 			t.Errorf("%d requests in ten minutes for two Services that are refused", n)
 		}
-		// The retries have random times. A change directly after a retry waits longest, about a second.
-		for writes = f.Writes(); f.Writes() == writes; {
-			time.Sleep(time.Millisecond)
-		}
 		changed := time.Now()
 		w.Down("192.0.2.2")
 		testhelp.Until(t, "a change of another Service", f.has(two.Name, "192.0.2.1"))
-		if late := time.Since(changed); late > 2*time.Second {
+		if late := time.Since(changed); late > time.Second {
 			t.Errorf("refused Services delay others by %v", late)
 		}
 	})
