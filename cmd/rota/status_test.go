@@ -377,7 +377,11 @@ func TestStatusAndExplainShowACut(t *testing.T) {
 			answer := strings.Join(all[:c.answered], " ")
 			checkTable := func(text string) {
 				t.Helper()
-				if got := strings.Count(text, " yes") + strings.Count(text, " wanted\n"); got != c.answered {
+				word := " yes"
+				if c.follower && strings.Contains(text, "ANSWERED") { // it has not read the DNS
+					word = " wanted\n"
+				}
+				if got := strings.Count(text, word); got != c.answered {
 					t.Errorf("%d endpoints are listed as answered, want %d:\n%s", got, c.answered, text)
 				}
 			}
