@@ -218,7 +218,9 @@ func noteDelivery(ui *console, cmd *cobra.Command, f format, reply api.OverrideR
 	warnings := reply.Warnings()
 	warn(ui, warnings)
 	underWay := slices.IndexFunc(reply.DNS, func(d status.Delivery) bool { return !d.Written })
-	if len(warnings) > 0 || underWay < 0 || reply.Event == 0 || f != formatTable {
+	isChanged := reply.Event != 0
+	isWorthWaiting := isChanged && underWay >= 0 && len(warnings) == 0
+	if !isWorthWaiting || f != formatTable {
 		return
 	}
 	switch wait := cmd.Flags().Lookup("wait"); {

@@ -130,7 +130,8 @@ func (m *meter) between(from, to uint32, observed series) Uptime {
 			whole := observed.secondsUp(begin, p.End)
 			part = inside / float64(max(whole, 1))
 			isPartlyLost := p.Lost > 0 && p.Lost < 1000*uint64(whole)
-			inexact = inexact || isPartlyLost && part > 0 && part < 1
+			isCut := part > 0 && part < 1
+			inexact = inexact || isPartlyLost && isCut
 		}
 		known += max(inside-part*float64(p.Unknown), 0)
 		lost += part * float64(p.Lost) / 1000

@@ -135,13 +135,16 @@ func (e *entry) concerns(n rota.Name) bool { return e.hits(n.Short(), time.Time{
 func (e *entry) hasSameID(o *entry) bool { return e.ID == o.ID }
 
 func (e *entry) lacksOnlyRowsOf(o *entry) bool {
-	return e.Rows == nil && o.Rows != nil && !o.isOpen() && e.last().Ended.Equal(o.last().Ended)
+	lacksRows := e.Rows == nil && o.Rows != nil
+	hasSameEnd := !o.isOpen() && e.last().Ended.Equal(o.last().Ended)
+	return lacksRows && hasSameEnd
 }
 
 // isSame reports whether two nodes have recorded the same incident.
 func (e *entry) isSame(o *entry) bool {
-	shared := slices.ContainsFunc(o.Members, func(m member) bool { return e.has(m.Key) })
-	return e.takesFaultsAt(o.began()) && o.takesFaultsAt(e.began()) && (shared || e.Rows.overlap(o.Rows))
+	overlapsInTime := e.takesFaultsAt(o.began()) && o.takesFaultsAt(e.began())
+	sharesMember := slices.ContainsFunc(o.Members, func(m member) bool { return e.has(m.Key) })
+	return overlapsInTime && (sharesMember || e.Rows.overlap(o.Rows))
 }
 
 // merge adds what another entry knows of the same incident. An older copy of e changes nothing.

@@ -65,7 +65,9 @@ func (e *entry) isOrderFor(x *state.Event) bool {
 		return slices.ContainsFunc(x.Added, func(a state.AddedChange) bool { return e.concerns(a.Service.Name) })
 	case state.EventSpec:
 		if d := x.Edit; d != nil {
-			return d.Rest != nil || slices.ContainsFunc(d.Gone, e.concerns) || slices.ContainsFunc(d.Services, func(s rota.Service) bool { return e.concerns(s.Name) })
+			removesService := slices.ContainsFunc(d.Gone, e.concerns)
+			editsService := slices.ContainsFunc(d.Services, func(s rota.Service) bool { return e.concerns(s.Name) })
+			return d.Rest != nil || removesService || editsService
 		}
 		return x.Spec != nil && x.At.After(e.began()) // each first start has such an event
 	}

@@ -116,7 +116,9 @@ func (j *Journal) List(q Query, now time.Time) (out []Incident) {
 	slices.Reverse(entries)
 	slices.SortStableFunc(entries, func(a, b *entry) int { return rota.OneIf(b.isOpen()) - rota.OneIf(a.isOpen()) })
 	for _, e := range entries {
-		isAsked := (q.ID == "" || e.ID == q.ID) && (q.Service == "" || e.hits(q.Service.Short(), q.Since, q.Until))
+		hasID := q.ID == "" || e.ID == q.ID
+		hitsService := q.Service == "" || e.hits(q.Service.Short(), q.Since, q.Until)
+		isAsked := hasID && hitsService
 		switch {
 		case q.Limit > 0 && len(out) == q.Limit:
 			return out

@@ -52,7 +52,9 @@ func (p *Parser) Load(name, text string) *Node {
 // include merges the files that a pattern names into root.
 func (p *Parser) include(root, pattern *Node) *Node {
 	paths, err := p.in.Glob(pattern.At.Pattern(pattern.Text))
-	isMissing := errors.Is(err, fs.ErrNotExist) || err == nil && len(paths) == 0 && !HasWildcard(pattern.Text)
+	lacksFolder := errors.Is(err, fs.ErrNotExist)
+	lacksNamedFile := err == nil && len(paths) == 0 && !HasWildcard(pattern.Text)
+	isMissing := lacksFolder || lacksNamedFile
 	switch {
 	case isMissing && p.o.StandIn != nil:
 		text := p.o.StandIn(root, pattern.At.Pattern(pattern.Text))
