@@ -20,6 +20,10 @@ func HideCommand(argv []string) []string {
 // MinSecret is the length from which a secret is searched for in other text. Shorter secrets occur in any text.
 const MinSecret = 6
 
+// systemPath matches the path of a file in the system's directories. Such a path is no password, and is the cause in
+// a message such as "cannot open /etc/bind/rndc.key". Other absolute paths may be the secret part of a URL.
+var systemPath = regexp.MustCompile(`^/(?:bin|etc|home|lib|opt|run|sbin|srv|usr|var)/[\w./-]+$`)
+
 // SecretsInCommand returns the texts to search for in the output of a command: its arguments, and the values of
 // arguments such as --password=VALUE and -pVALUE. An argument is split at {}, because the program gets an address there.
 func SecretsInCommand(argv []string) (secrets []string) {
@@ -34,7 +38,7 @@ func SecretsInCommand(argv []string) (secrets []string) {
 			}
 		}
 	}
-	return secrets
+	return slices.DeleteFunc(secrets, systemPath.MatchString)
 }
 
 // HideArgumentsIn returns the output of a command without the arguments that it repeats.

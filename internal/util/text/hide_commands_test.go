@@ -1,6 +1,9 @@
 package text
 
-import "testing"
+import (
+	"cmp"
+	"testing"
+)
 
 func TestHideArguments(t *testing.T) {
 	for text, want := range map[string]string{
@@ -54,5 +57,20 @@ func TestHideArgumentsIn(t *testing.T) {
 	const want = "/bin/db: -u ***, ***, *** and ***192.0.2.1/a are refused"
 	if got := HideArgumentsIn(output, argv); got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestPathsStayInTheOutputOfACommand(t *testing.T) {
+	for _, c := range []struct{ argument, output, want string }{
+		{"/usr/lib/nagios/plugins/check_db", "/usr/lib/nagios/plugins/check_db: not found", ""},
+		{"--key=/etc/bind/rndc.key", "cannot open /etc/bind/rndc.key", ""},
+		{"/hooks/T0/sesame", "GET /hooks/T0/sesame: 404", "GET ***: 404"},
+		{"/usr/bin/db -psesame", "/usr/bin/db -psesame: failed", "***: failed"},
+		{"/run/db?password=sesame", "no socket /run/db?password=sesame", "no socket ***"},
+	} {
+		want := cmp.Or(c.want, c.output)
+		if got := HideArgumentsIn(c.output, []string{"/bin/sh", c.argument}); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
