@@ -208,6 +208,7 @@ type installation struct {
 	clusters map[string]*testCluster
 	silent   map[string]bool // addresses
 	refusing map[string]bool
+	unjudged map[string]bool                       // addresses that get no verdict
 	failing  func(rota.Endpoint, *rota.Check) bool // nil: nothing else fails
 }
 
@@ -289,6 +290,9 @@ func (x *installation) follow(c *testCluster) {
 func (x *installation) judge() {
 	for _, v := range x.state.ServiceList().Services() {
 		for _, e := range v.Endpoints {
+			if x.unjudged[e.Address.String()] {
+				continue
+			}
 			for _, u := range e.Checks {
 				verdict := rota.Verdict{Target: e.Target(u).ID, Status: rota.Up, Since: x.now}
 				if a := e.Address.String(); x.silent[a] || x.refusing[a] && !u.Check.AcceptRefused || x.failing != nil && x.failing(e, u.Check) {

@@ -26,7 +26,7 @@ func (q healthQuestion) answerIn(st *state.State, visiting ...rota.Name) rota.St
 	if chosen == nil || slices.Contains(visiting, q.name) {
 		return rota.Down
 	}
-	best, isEmpty := rota.Unknown, true
+	best, isEmpty, hasUnknown := rota.Unknown, true, false
 	for _, m := range chosen.Candidates() {
 		isLeftOut := q.besides == "" && !m.Serves() || q.besides != "" && m.Alias == q.besides
 		if isLeftOut {
@@ -37,9 +37,15 @@ func (q healthQuestion) answerIn(st *state.State, visiting ...rota.Name) rota.St
 			health = healthQuestion{name: m.Alias}.answerIn(st, append(visiting, q.name)...)
 		}
 		best, isEmpty = rota.Better(best, health), false
+		hasUnknown = hasUnknown || health == rota.Unknown
 	}
 	if isEmpty {
 		return rota.Down
+	}
+	// A target is down if one endpoint is down and the rest are unknown. But the competitors of an alias excuse its
+	// failure only if all of them are known to be down.
+	if q.besides != "" && best == rota.Down && hasUnknown {
+		return rota.Unknown
 	}
 	return best
 }

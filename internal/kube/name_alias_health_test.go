@@ -112,6 +112,24 @@ func TestStandbyBesideATargetThatRotaPublishes(t *testing.T) {
 	}
 }
 
+// An alias stays up while all its competitors are down. A competitor without a verdict is not known to be down.
+func TestHealthOfCompetitorsWithoutAVerdict(t *testing.T) {
+	const unjudged = "10.0.0.3"
+	x := newInstallation(t)
+	x.cluster("ams", 1, append(behindIngress(n1), pointing("proxy", standbyAddress+","+unjudged))...)
+	x.silent[standbyAddress] = true
+	x.unjudged = map[string]bool{unjudged: true}
+	x.pass(60)
+	target := healthQuestion{name: proxyName + "."}
+	if got := target.answerIn(x.state); got != rota.Down {
+		t.Errorf("as a target, the name is %s", got)
+	}
+	competitors := healthQuestion{name: proxyName + ".", besides: "other.test."}
+	if got := competitors.answerIn(x.state); got != rota.Unknown {
+		t.Errorf("as competitors, its endpoints are %s", got)
+	}
+}
+
 // An answer cannot have both a CNAME and addresses.
 func TestAddressesWinOverAnAliasOfTheSamePriority(t *testing.T) {
 	x, _ := mainBehindProxy(t, rota.FailbackAutomatic)
