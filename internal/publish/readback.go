@@ -73,11 +73,14 @@ func (z *zone) allowedDelay(have provider.Reading) time.Duration {
 	return 0
 }
 
-// lacksConfirmedChange reports whether the server has confirmed a change that the reading does not show.
+// lacksConfirmedChange reports whether the server has confirmed a change that the reading does not show. A blocked
+// name does not count: its reading says why the change is missing, and a wait would only delay the next failover.
 func (z *zone) lacksConfirmedChange(have provider.Reading) bool {
 	records := indexOf(have.Sets)
 	return slices.ContainsFunc(z.unverified, func(sent unverifiedChange) bool {
-		return !sent.doubt && !z.isVisible(have, sent.change.New, records[sent.change.Key()])
+		key := sent.change.Key()
+		isExpected := !sent.doubt && have.Blocked[key.Name] == nil
+		return isExpected && !z.isVisible(have, sent.change.New, records[key])
 	})
 }
 

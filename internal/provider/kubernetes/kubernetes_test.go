@@ -356,6 +356,10 @@ func TestKubernetesServiceRefused(t *testing.T) {
 		if n := f.Writes() - writes; n > 200 {
 			t.Errorf("%d requests in ten minutes for two Services that are refused", n)
 		}
+		writes = f.Writes()
+		for f.Writes() == writes { // The worst moment for a change is the start of a retry.
+			time.Sleep(10 * time.Millisecond)
+		}
 		changed := time.Now()
 		w.Down("192.0.2.2")
 		testhelp.Until(t, "a change of another Service", f.has(two.Name, "192.0.2.1"))
