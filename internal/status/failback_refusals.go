@@ -26,8 +26,10 @@ func FailbackRefusalText(r state.RefusedFailback) string {
 	servers := humanize.Names(stringsOf(r.Endpoints), maxNamed)
 	switch {
 	case r.Obstacle == state.SecondPrimaryUp:
+		// With a long interval, the verdict may be older than the stop. The main server is then the only primary.
 		return stays + "the server " + servers + " also passes the checks as a primary, and the main server may lack its data. " +
-			"Make the main server a replica. When it has caught up, stop " + servers + ", promote the main server" + again
+			"If you have just stopped " + servers + ", wait for its next checks" + again + ". " +
+			"Otherwise, make the main server a replica. When it has caught up, stop " + servers + ", promote the main server" + again
 	case r.Obstacle == state.MainIsTakenOut && r.Override.IsConfigured():
 		return stays + "the main server " + servers + " has `state: " + string(r.Override.Action) + "`. Remove that key" + again
 	case r.Obstacle == state.MainIsTakenOut:
@@ -37,5 +39,5 @@ func FailbackRefusalText(r state.RefusedFailback) string {
 		return stays + "the main servers cannot take all its clients. See `rota explain " + text.ShellWord(r.Service.Short()) + "`"
 	}
 	return stays + "the main server " + servers + " does not pass its checks. " +
-		"Start or promote it when it has the current data" + again
+		"Start or promote it when it has the current data, wait for its next checks" + again
 }
