@@ -30,13 +30,13 @@ type failure struct {
 
 // failure returns why an endpoint fails its checks, whether that counts for the answer or not; or nil. If all vantages that have an opinion agree, it
 // counts instead of the verdict, which may be only remembered.
-func (v *evidence) failure(e *rota.Endpoint) *failure {
+func (v *evidence) failure(n rota.Name, e *rota.Endpoint) *failure {
 	var unjudged *failure
 	for _, u := range v.State.Health().BestChecks(e) {
 		if u.Observe {
 			continue
 		}
-		id := e.Target(u).ID
+		id := v.State.TargetOf(n, e, u)
 		f := &failure{Endpoint: e, verdict: v.State.Verdict(id), check: u.Check}
 		if v.undecided != "" {
 			f.votes = leader.NewBallot(v.State, v.reports, v.Now).Votes(id)
@@ -115,7 +115,7 @@ func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, may
 			continue
 		}
 		seen := slices.ContainsFunc(outlets, func(o outlet) bool { return o.isSeen() && o.gives(m, downSince) })
-		f := v.failure(e)
+		f := v.failure(svc.Name, e)
 		if f == nil {
 			if seen {
 				others = append(others, e)
@@ -334,7 +334,7 @@ func (v *evidence) drainableIn(svc *rota.Service, sel *selection.Selection) []ne
 		e := &svc.Endpoints[i]
 		switch m := sel.Candidate(e.Address); {
 		case m == nil, m.Cause.Origin() == selection.ByPerson, m.Cause == selection.CauseUnpublished:
-		case v.failure(e) != nil:
+		case v.failure(svc.Name, e) != nil:
 			out = append(out, e.Address)
 		case isHeld(m): // a drain sends no clients there
 		case m.Cause == selection.CauseSecondPrimary: // a drain of all dead endpoints is no decision about its data

@@ -222,7 +222,7 @@ func (v *View) downBriefing(examined []serviceTrouble, told []*Finding) string {
 			e := t.Endpoint(o.Endpoint.Address)
 			switch {
 			case e == nil || o.IsConfigured():
-			case v.failure(e) != nil:
+			case v.failure(t.Name, e) != nil:
 				add(e, string(o.Action)+" by "+o.Author)
 			default:
 				drainedAndUp = append(drainedAndUp, e)

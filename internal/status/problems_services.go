@@ -630,7 +630,7 @@ func (in *situation) hasFailingReplacements(n rota.Name) bool {
 func (in *situation) writeReplaced(p *Problem, services ...serviceTrouble) {
 	var seen []sight
 	for _, e := range slices.Concat(services[0].failing, services[0].waiting) {
-		if f := in.view.failure(e); f != nil {
+		if f := in.view.failure(services[0].Name, e); f != nil {
 			seen = append(seen, in.view.sight(e, f.verdict, f.votes))
 		}
 	}

@@ -249,7 +249,7 @@ func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Findin
 			if m == nil || in.view.OverrideAction(svc.Name, e.Address) != "" {
 				continue
 			}
-			t := in.view.disputeOf(e)
+			t := in.view.disputeOf(svc.Name, e)
 			if t == nil && m.Serves() {
 				t = in.lastingTieOf(e)
 			}
@@ -296,9 +296,9 @@ func (in *situation) lastingTieOf(e *rota.Endpoint) *tie {
 
 // disputeOf returns the tie for which the leader has marked a verdict on an endpoint, or nil. An endpoint that is down has
 // that problem already.
-func (v *evidence) disputeOf(e *rota.Endpoint) *tie {
+func (v *evidence) disputeOf(n rota.Name, e *rota.Endpoint) *tie {
 	for _, u := range v.State.Health().BestChecks(e) {
-		d := v.State.Verdict(e.Target(u).ID)
+		d := v.State.Verdict(v.State.TargetOf(n, e, u))
 		if u.Observe || !d.Disputed || d.Status == rota.Down {
 			continue
 		}

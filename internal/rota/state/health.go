@@ -148,9 +148,10 @@ func (c *Catalog) worst(asked []askedTarget, trial []string) decidingVerdict {
 // worstOf returns the worst of today's verdicts on an endpoint of the service n.
 func (h *Health) worstOf(c *Catalog, n rota.Name, e *rota.Endpoint) decidingVerdict {
 	var required []askedTarget
+	service := serviceNamed(c.services, n)
 	for _, u := range h.BestChecks(e) {
 		if !u.Observe {
-			required = append(required, askedIn(h.verdicts, e.Target(u).ID))
+			required = append(required, askedIn(h.verdicts, service.targetOf(e, u)))
 		}
 	}
 	return c.worst(required, h.Trials(n))
@@ -174,6 +175,11 @@ func (s *State) DecidingVerdict(n rota.Name, e *rota.Endpoint) (v rota.Verdict, 
 		v = stop
 	}
 	return v, worst.trial, worst.target != ""
+}
+
+// TargetOf returns e.Target(u).ID for an endpoint of a service, but is faster.
+func (s *State) TargetOf(n rota.Name, e *rota.Endpoint, u rota.Use) rota.TargetID {
+	return serviceNamed(s.Catalog().services, n).targetOf(e, u)
 }
 
 // PresentVerdict returns the verdict that says whether an endpoint works now, also during a freeze or under an override.

@@ -107,6 +107,20 @@ func (k *serviceKind) target(i int, a netip.Addr, j int) rota.TargetID {
 	return rota.NewTargetWithKey(e.Probed(like.Checks[j]), c.Check, c.key).ID
 }
 
+// targetOf returns e.Target(u).ID for an endpoint of the service, which may be nil. The key of a check is slow to
+// compute, and the status of a large outage needs several keys for each service. Endpoints usually share their checks,
+// so only the keys of the first endpoint are searched.
+func (p *packedService) targetOf(e *rota.Endpoint, u rota.Use) rota.TargetID {
+	if p.countEndpoints() > 0 {
+		for _, c := range p.kind.checks[0] {
+			if c.Check == u.Check {
+				return rota.NewTargetWithKey(e.Probed(u), c.Check, c.key).ID
+			}
+		}
+	}
+	return e.Target(u).ID
+}
+
 // required yields the targets of the required checks of the endpoint at position i, which has the address a.
 func (k *serviceKind) required(i int, a netip.Addr) iter.Seq[rota.TargetID] {
 	return func(yield func(rota.TargetID) bool) {
