@@ -599,7 +599,7 @@ func incidentReports(answer []byte, screen view.Screen) (string, error) {
 	for _, x := range l.Items {
 		texts = append(texts, incidentText(&x, screen))
 	}
-	return cmp.Or(strings.Join(texts, "\n"), "rota has no recorded incidents for this service.\n"), nil
+	return cmp.Or(strings.Join(texts, "\n"), "No recorded incident lists this service.\n"), nil
 }
 
 // incidentLine finds the label or the time at the beginning of a line of an incident, and the text beside it.
