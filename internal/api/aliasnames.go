@@ -30,6 +30,7 @@ func (names AliasNames) Text(a netip.Addr) string { return cmp.Or(names[a], a.St
 type ListedOverride struct {
 	rota.Override
 	Alias string `json:"alias,omitempty" doc:"The name of the endpoint, if its address is only a placeholder."`
+	Gone  bool   `json:"endpoint_gone,omitempty" doc:"The endpoint or its service has been removed, so the override has no effect now."`
 }
 
 // AddressText returns the address of the endpoint for people.

@@ -198,7 +198,8 @@ func (s *Reader) Overrides(ctx context.Context, _ *noInput) (*List[ListedOverrid
 	var out []ListedOverride
 	for _, o := range v.State.Overrides() {
 		if v.State.IsActive(&o, v.Now) && names.Allows(o.Endpoint.Service) {
-			out = append(out, ListedOverride{o, v.State.PlaceholderName(o.Endpoint)})
+			alias, exists := v.State.PlaceholderName(o.Endpoint), v.State.HasEndpoint(o.Endpoint)
+			out = append(out, ListedOverride{Override: o, Alias: alias, Gone: !exists})
 		}
 	}
 	return list(v.State, out), nil

@@ -95,9 +95,7 @@ func (v *View) overriddenAddresses(svc *rota.Service) map[rota.Action][]string {
 	out := map[rota.Action][]string{}
 	for i := range overrides {
 		o := &overrides[i]
-		owner := v.State.Service(o.Endpoint.Service)
-		exists := owner != nil && owner.Endpoint(o.Endpoint.Address) != nil
-		if exists && v.State.IsActive(o, v.Now) {
+		if v.State.HasEndpoint(o.Endpoint) && v.State.IsActive(o, v.Now) {
 			out[o.Action] = append(out[o.Action], cmp.Or(v.State.PlaceholderName(o.Endpoint), o.Endpoint.Address.String()))
 		}
 	}

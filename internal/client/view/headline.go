@@ -90,7 +90,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	blocked := slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool {
 		return s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending" // for a second after each change
 	})
-	overrides := h.overridesOfServices()
+	overrides := h.overridesOfEndpoints()
 	switch i := slices.IndexFunc(overrides, func(o api.ListedOverride) bool { return o.Action == rota.ActionForceUp }); {
 	case len(problems) > 0:
 		p := &problems[0]
@@ -167,13 +167,9 @@ func writeFailure(b *strings.Builder, p *status.Problem, word, shown string, hin
 	return true
 }
 
-// overridesOfServices returns the overrides without those of removed services, which change no answer.
-func (h *Headline) overridesOfServices() []api.ListedOverride {
-	exists := map[string]bool{}
-	for i := range h.services {
-		exists[h.services[i].Service] = true
-	}
-	return slices.DeleteFunc(slices.Clone(h.overrides), func(o api.ListedOverride) bool { return !exists[o.Endpoint.Service.Short()] })
+// overridesOfEndpoints returns the overrides without those of removed endpoints, which change no answer.
+func (h *Headline) overridesOfEndpoints() []api.ListedOverride {
+	return slices.DeleteFunc(slices.Clone(h.overrides), func(o api.ListedOverride) bool { return o.Gone })
 }
 
 // clientsText says what clients of the worst of some services get, and how many more there are. A problem that names no service, such as a missing leader,

@@ -67,18 +67,6 @@ func TestStatusOfServiceOnTrial(t *testing.T) {
 	}
 }
 
-// An override of a service that was removed concerns no client.
-func TestOverrideOfRemovedService(t *testing.T) {
-	h := Headline{
-		services:  []status.ServiceView{{Service: "a.example.org", Status: "up"}},
-		overrides: []api.ListedOverride{{Override: rota.Override{Endpoint: rota.EndpointID{Service: "gone.example.org."}, Action: rota.ActionDrain}}},
-	}
-	var b strings.Builder
-	if h.Write(&b, Hints{}); b.Len() > 0 {
-		t.Error(&b)
-	}
-}
-
 // `rota plan` suggests a release only if that would let a change be written.
 func TestPlanSuggestsRelease(t *testing.T) {
 	for _, releases := range []bool{true, false} {

@@ -110,6 +110,12 @@ func (s *State) SameServices(o *State) bool { return s.Catalog() == o.Catalog() 
 // Service returns a service by name, or nil. It must not be changed.
 func (s *State) Service(n rota.Name) *rota.Service { return s.Catalog().service(n) }
 
+// HasEndpoint reports whether a service exists, and has an endpoint with the address.
+func (s *State) HasEndpoint(id rota.EndpointID) bool {
+	v := s.Service(id.Service)
+	return v != nil && v.Endpoint(id.Address) != nil
+}
+
 // PlaceholderName returns the name of an alias whose address is only a rota.Placeholder. It is empty for other endpoints.
 func (s *State) PlaceholderName(id rota.EndpointID) string {
 	if v := s.Service(id.Service); v != nil && v.HasAliases() {
