@@ -244,12 +244,13 @@ func TestMemoryHoldsTwoAlertsOfEachService(t *testing.T) {
 	}
 }
 
+// One of the short runbooks would just fit in place of the team.
 func TestRunbookPushesOutNoLabel(t *testing.T) {
-	for length, wantRunbooks := range map[int]int{30: 400, 1000: 30} {
+	for length, wantRunbooks := range map[int]int{30: 400, 40: 400, 50: 400, 1000: 30} {
 		var services []rota.Service
 		for i := range 400 {
 			v := statustest.Service(fmt.Sprintf("s%03d.lb.example.org", i), "192.0.2.1")
-			v.Labels = map[string]string{"app": strings.Repeat("a", 150), "team": "web", runbookLabel: strings.Repeat("x", length)}
+			v.Labels = map[string]string{"app": strings.Repeat("a", 210), "team": "web", runbookLabel: strings.Repeat("x", length)}
 			services = append(services, v)
 		}
 		x, p := clusterWith(t, services...), newPagers()
