@@ -73,14 +73,15 @@ func (z *zone) allowedDelay(have provider.Reading) time.Duration {
 	return 0
 }
 
-// lacksConfirmedChange reports whether the server has confirmed a change that the reading does not show. A blocked
-// name does not count: its reading says why the change is missing, and a wait would only delay the next failover.
+// lacksConfirmedChange reports whether the server has confirmed a change that the reading does not show. A refused
+// name does not count, because a wait would only delay the next failover. A name that could not be read does count.
 func (z *zone) lacksConfirmedChange(have provider.Reading) bool {
 	records := indexOf(have.Sets)
 	return slices.ContainsFunc(z.unverified, func(sent unverifiedChange) bool {
 		key := sent.change.Key()
-		isExpected := !sent.doubt && have.Blocked[key.Name] == nil
-		return isExpected && !z.isVisible(have, sent.change.New, records[key])
+		blocked := have.Blocked[key.Name]
+		isRefused := blocked != nil && (!blocked.Transient || blocked.Code == provider.CodeDenied)
+		return !sent.doubt && !isRefused && !z.isVisible(have, sent.change.New, records[key])
 	})
 }
 

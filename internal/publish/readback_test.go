@@ -167,6 +167,29 @@ func TestWriteAppearsDuringARead(t *testing.T) {
 	}
 }
 
+// A name whose query fails once is read again. Otherwise its failover would be missing from the events.
+func TestReadBackRepeatsAFailedQuery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, hasFailed := newFake(t), false
+		server := scriptedReads{f, func(_ context.Context, _ rota.Name, r *provider.Reading) {
+			if f.written() == 2 && !hasFailed {
+				hasFailed = true
+				r.Sets = slices.DeleteFunc(r.Sets, func(s rota.RRset) bool { return s.Type == rota.TypeA })
+				r.Blocked = map[rota.Name]*provider.Reason{"www.example.test.": {Transient: true, Text: "SERVFAIL"}}
+			}
+		}}
+		both := []string{publishtest.IP1, publishtest.IP2}
+		w := publishtest.NewSource(t, publishtest.Service("www.example.test", both...)).Up(both...)
+		run(t, defaultOptions(w, server), 1)
+		time.Sleep(time.Minute)
+		w.Down(publishtest.IP1)
+		time.Sleep(time.Minute)
+		if n := len(w.Recorded()); n != 2 {
+			t.Errorf("%d writes are recorded, want 2", n)
+		}
+	})
+}
+
 // A TTL that the DNS chooses is not written again and again.
 func TestAnyTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
