@@ -28,17 +28,22 @@ var systemPath = regexp.MustCompile(`^/(?:bin|etc|home|lib|opt|run|sbin|srv|usr|
 // arguments such as --password=VALUE and -pVALUE. An argument is split at {}, because the program gets an address there.
 func SecretsInCommand(argv []string) (secrets []string) {
 	for _, argument := range argv[min(1, len(argv)):] {
+		var parts []string
 		for part := range strings.SplitSeq(argument, "{}") {
-			secrets = append(secrets, part)
+			parts = append(parts, part)
 			if _, value, isNamed := strings.Cut(part, "="); isNamed {
-				secrets = append(secrets, value)
+				parts = append(parts, value)
 			}
 			if len(part) > 2 && part[0] == '-' && part[1] != '-' {
-				secrets = append(secrets, part[2:])
+				parts = append(parts, part[2:])
 			}
 		}
+		if !strings.Contains(argument, "{}") { // After an address, a path belongs to a URL.
+			parts = slices.DeleteFunc(parts, systemPath.MatchString)
+		}
+		secrets = append(secrets, parts...)
 	}
-	return slices.DeleteFunc(secrets, systemPath.MatchString)
+	return secrets
 }
 
 // HideArgumentsIn returns the output of a command without the arguments that it repeats.

@@ -65,6 +65,7 @@ func TestPathsStayInTheOutputOfACommand(t *testing.T) {
 		{"/usr/lib/nagios/plugins/check_db", "/usr/lib/nagios/plugins/check_db: not found", ""},
 		{"--key=/etc/bind/rndc.key", "cannot open /etc/bind/rndc.key", ""},
 		{"/hooks/T0/sesame", "GET /hooks/T0/sesame: 404", "GET ***: 404"},
+		{"http://{}/run/sesame", "GET 192.0.2.1/run/sesame: 404", "GET 192.0.2.1***: 404"},
 		{"/usr/bin/db -psesame", "/usr/bin/db -psesame: failed", "***: failed"},
 		{"/run/db?password=sesame", "no socket /run/db?password=sesame", "no socket ***"},
 	} {
