@@ -195,11 +195,12 @@ func (s *Reader) FreezeState(context.Context, *noInput) (*status.FreezeView, err
 // Overrides returns the overrides that are in effect.
 func (s *Reader) Overrides(ctx context.Context, _ *noInput) (*List[ListedOverride], error) {
 	v, names := s.View(), auth.CallerOf(ctx).Names
+	exists := v.State.EndpointExists()
 	var out []ListedOverride
 	for _, o := range v.State.Overrides() {
 		if v.State.IsActive(&o, v.Now) && names.Allows(o.Endpoint.Service) {
-			alias, exists := v.State.PlaceholderName(o.Endpoint), v.State.HasEndpoint(o.Endpoint)
-			out = append(out, ListedOverride{Override: o, Alias: alias, Gone: !exists})
+			alias := v.State.PlaceholderName(o.Endpoint)
+			out = append(out, ListedOverride{Override: o, Alias: alias, Gone: !exists(o.Endpoint)})
 		}
 	}
 	return list(v.State, out), nil

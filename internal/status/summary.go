@@ -92,10 +92,11 @@ func (v *View) overriddenAddresses(svc *rota.Service) map[rota.Action][]string {
 			overrides = append(overrides, v.State.OverridesOf(id)...)
 		}
 	}
+	exists := v.State.EndpointExists()
 	out := map[rota.Action][]string{}
 	for i := range overrides {
 		o := &overrides[i]
-		if v.State.HasEndpoint(o.Endpoint) && v.State.IsActive(o, v.Now) {
+		if exists(o.Endpoint) && v.State.IsActive(o, v.Now) {
 			out[o.Action] = append(out[o.Action], cmp.Or(v.State.PlaceholderName(o.Endpoint), o.Endpoint.Address.String()))
 		}
 	}

@@ -187,6 +187,7 @@ var overrideLabels = map[rota.Action]string{
 }
 
 // overrideCauses returns an entry for each order of a person. One order sets an override in each service of a host.
+// Overrides of removed endpoints change no answer, and are left out.
 func overrideCauses(all []api.ListedOverride) []status.Cause {
 	type order struct {
 		action                  rota.Action
@@ -197,7 +198,7 @@ func overrideCauses(all []api.ListedOverride) []status.Cause {
 	for i := range all {
 		o := &all[i]
 		key := order{o.Action, cmp.Or(o.Match, o.EndpointText()), o.Author, o.Reason}
-		if listed[key] {
+		if listed[key] || o.Gone {
 			continue
 		}
 		listed[key] = true

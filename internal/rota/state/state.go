@@ -110,10 +110,20 @@ func (s *State) SameServices(o *State) bool { return s.Catalog() == o.Catalog() 
 // Service returns a service by name, or nil. It must not be changed.
 func (s *State) Service(n rota.Name) *rota.Service { return s.Catalog().service(n) }
 
-// HasEndpoint reports whether a service exists, and has an endpoint with the address.
-func (s *State) HasEndpoint(id rota.EndpointID) bool {
-	v := s.Service(id.Service)
-	return v != nil && v.Endpoint(id.Address) != nil
+// EndpointExists returns a function that reports whether a service has an endpoint. The function keeps the index of the
+// last service, so that consecutive questions about a large pool stay fast.
+func (s *State) EndpointExists() func(rota.EndpointID) bool {
+	var last *rota.IndexedService
+	return func(id rota.EndpointID) bool {
+		if last == nil || last.Name != id.Service {
+			v := s.Service(id.Service)
+			if v == nil {
+				return false
+			}
+			last = v.Indexed()
+		}
+		return last.ByAddress.Find(id.Address) != nil
+	}
 }
 
 // PlaceholderName returns the name of an alias whose address is only a rota.Placeholder. It is empty for other endpoints.
