@@ -10,6 +10,7 @@ import (
 	"runtime/pprof"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +38,7 @@ func TestWeekOfFaults(t *testing.T) {
 		t.Run(setup, func(t *testing.T) {
 			dir, plan := t.TempDir(), faultPlan{faultSetup: faultSetupNamed(setup), seed: *nodetest.FirstSeed}
 			synctest.Test(t, func(t *testing.T) {
+				growRuntime()
 				r, random := newFaultRun(t, dir, plan, nodetest.FaultsText), rand.New(rand.NewPCG(plan.seed, 0))
 				for _, m := range r.Nodes {
 					prepareAllRoutes(m)
@@ -54,6 +56,17 @@ func TestWeekOfFaults(t *testing.T) {
 			})
 		})
 	}
+}
+
+// growRuntime lets the runtime's goroutine records and the bubble's list of timers reach their final sizes. The runtime
+// reuses that memory but never frees it, so a new peak during the orders of a random day would look like a leak of over
+// 100 KiB. Leaked goroutines still show in their number, and leaked timers in their own memory.
+func growRuntime() {
+	var sleepers sync.WaitGroup
+	for range 1 << 14 {
+		sleepers.Go(func() { time.Sleep(time.Second) })
+	}
+	sleepers.Wait()
 }
 
 // prepareAllRoutes sends each operation a request that it refuses. The API prepares an operation at its first request,
