@@ -1,6 +1,6 @@
 module github.com/rota-dns/rota
 
-go 1.27.0
+go 1.27.5
 
 require (
 	github.com/Jille/raftadmin v1.2.1

@@ -1,6 +1,6 @@
 module github.com/rota-dns/rota/terraform
 
-go 1.27.0
+go 1.27.5
 
 require (
 	github.com/cenkalti/backoff/v5 v5.0.3

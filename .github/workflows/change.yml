@@ -23,8 +23,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.27"
-          check-latest: true
+          go-version-file: go.mod # exactly the oldest Go that rota accepts; all other jobs use the newest
           cache-dependency-path: |
             go.sum
             tools/*.sum
