@@ -297,8 +297,6 @@ func TestDNSQuery(t *testing.T) {
 func TestDNSSilent(t *testing.T) {
 	check := rota.Check{Kind: rota.KindDNS, Query: "example.org."}
 	expect(t, Options{}, nobody(t), check, "down refused: query: nobody listens on that UDP port")
-	expect(t, Options{}, netip.MustParseAddrPort("[fe80::1]:53"), check, "unknown unroutable: query: fe80::1 is link-local; name its interface, as in fe80::1%eth0")
-	expect(t, Options{}, netip.MustParseAddrPort("169.254.169.254:53"), check, "unknown permission: 169.254.169.254 is a cloud's metadata service, which rota never asks")
 }
 
 // TestDNSPeers asks real name servers.

@@ -3,6 +3,7 @@ package probe
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"crypto/tls"
 	"encoding/pem"
 	"fmt"
@@ -26,6 +27,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/rule"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // okHead is the head of an exporter's answer that ends with the connection.
@@ -181,8 +183,20 @@ func testExporterUnreachable(t *testing.T) {
 	expect(t, Options{}, at, check, "unknown exporter: exporter: connect: refused")
 	check.OnError = rota.OnErrorDown
 	expect(t, Options{}, at, check, "down exporter: exporter: connect: refused")
-	// A failure of this machine is unknown in any case.
-	expect(t, Options{}, netip.MustParseAddrPort("[fe80::1]:9100"), check, "unknown unroutable: connect: fe80::1 is link-local; name its interface, as in fe80::1%eth0")
+}
+
+// A failure of this machine is unknown, whatever on_error says.
+func TestExporterWithoutRoute(t *testing.T) {
+	check := exporterCheck(rules("load1", "<= cores"))
+	check.OnError = rota.OnErrorDown
+	const want = "unknown unroutable: connect: no route from here (no such device)"
+	expect(t, Options{Network: networkWithoutDevice{}}, nobody(t), check, want)
+}
+
+type networkWithoutDevice struct{ sockets.Network }
+
+func (networkWithoutDevice) DialContext(context.Context, string, string) (net.Conn, error) {
+	return nil, syscall.ENODEV
 }
 
 // outcome returns status and class of a trace.

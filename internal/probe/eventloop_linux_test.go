@@ -251,20 +251,9 @@ func probeWithFewDescriptors(t *testing.T, at netip.AddrPort) {
 
 // Errors of raw system calls must be classified like those of package net.
 func TestLoopConnErrors(t *testing.T) {
-	for _, c := range []struct {
-		at   netip.AddrPort
-		want string
-	}{
-		{nobody(t), "down refused: connect: refused"},
-		{netip.AddrPortFrom(netip.MustParseAddr("fe80::1"), 80), "unknown unroutable: connect: fe80::1 is link-local; name its interface, as in fe80::1%eth0"},
-	} {
-		for _, by := range []func(*testing.T, *Prober, rota.Target) Trace{byGoroutine, byEngine} {
-			tr := by(t, New(Options{}), rota.NewTarget(c.at.Addr(), rota.Check{Kind: rota.KindTCP, Port: c.at.Port(), Timing: rota.Timing{Timeout: patient}}))
-			if got := verdict(tr); got != c.want {
-				t.Errorf("%v: %s, want %s", c.at, got, c.want)
-			}
-		}
-	}
+	bothWays(t, func(t *testing.T) {
+		expect(t, Options{}, nobody(t), rota.Check{Kind: rota.KindTCP}, "down refused: connect: refused")
+	})
 }
 
 // If epoll cannot watch the ICMP socket, nothing is sent: without the replies all targets would seem down.

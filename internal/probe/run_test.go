@@ -12,22 +12,63 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-func TestNeverProbed(t *testing.T) { bothWays(t, testNeverProbed) }
-
-func testNeverProbed(t *testing.T) {
+// The function is tested alone, because a probe would contact these addresses if the rule were broken.
+func TestNeverProbed(t *testing.T) {
+	const notOneHost = " is a multicast or broadcast address; probe one host"
+	const metadata = " is a cloud's metadata service, which rota never asks"
 	for addr, want := range map[string]string{
-		"0.0.0.0":                "unknown permission: 0.0.0.0 is no endpoint's address",
-		"::":                     "unknown permission: :: is no endpoint's address",
-		"224.0.0.1":              "unknown permission: 224.0.0.1 is a multicast or broadcast address; probe one host",
-		"ff02::1%lo":             "unknown permission: ff02::1%lo is a multicast or broadcast address; probe one host",
-		"255.255.255.255":        "unknown permission: 255.255.255.255 is a multicast or broadcast address; probe one host",
-		"169.254.169.254":        "unknown permission: 169.254.169.254 is a cloud's metadata service, which rota never asks",
-		"::ffff:169.254.169.254": "unknown permission: 169.254.169.254 is a cloud's metadata service, which rota never asks",
-		"fd00:ec2::254":          "unknown permission: fd00:ec2::254 is a cloud's metadata service, which rota never asks",
-		"fe80::1%nosuchif0":      "unknown unroutable: connect: this machine has no interface nosuchif0",
-		"fe80::1":                "unknown unroutable: connect: fe80::1 is link-local; name its interface, as in fe80::1%eth0",
+		"0.0.0.0":                "0.0.0.0 is no endpoint's address",
+		"::":                     ":: is no endpoint's address",
+		"224.0.0.1":              "224.0.0.1" + notOneHost,
+		"ff02::1%lo":             "ff02::1%lo" + notOneHost,
+		"255.255.255.255":        "255.255.255.255" + notOneHost,
+		"169.254.169.254":        "169.254.169.254" + metadata,
+		"::ffff:169.254.169.254": "169.254.169.254" + metadata,
+		"fd00:ec2::254":          "fd00:ec2::254" + metadata,
+		"fd00:ec2::254%eth0":     "fd00:ec2::254%eth0" + metadata,
+		"169.254.169.253":        "",
+		"fe80::1%eth0":           "",
+		"127.0.0.1":              "",
 	} {
-		expect(t, Options{}, netip.AddrPortFrom(netip.MustParseAddr(addr), 80), rota.Check{Kind: rota.KindHTTP}, want)
+		got := ""
+		if err := neverProbed(dialable(netip.MustParseAddr(addr))); err != nil {
+			got = err.Error()
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", addr, got, want)
+		}
+	}
+}
+
+// A connection to the unspecified address goes to loopback, so a broken rule would reach only this test's server.
+func TestForbiddenAddressIsNotContacted(t *testing.T) {
+	bothWays(t, func(t *testing.T) {
+		server := serve(t, func(net.Conn) { t.Error("the server was contacted") })
+		for _, addr := range []string{"0.0.0.0", "::ffff:0.0.0.0"} {
+			for _, check := range []rota.Check{{Kind: rota.KindHTTP}, {Kind: rota.KindDNS, Query: "example.org."}} {
+				at := netip.AddrPortFrom(netip.MustParseAddr(addr), server.Port())
+				expect(t, Options{}, at, check, "unknown permission: 0.0.0.0 is no endpoint's address")
+			}
+		}
+	})
+}
+
+func TestUnroutable(t *testing.T) {
+	for _, c := range []struct {
+		addr string
+		err  error
+		want string
+	}{
+		{"fe80::1", syscall.EINVAL, "fe80::1 is link-local; name its interface, as in fe80::1%eth0"},
+		{"fe80::1%nosuchif0", syscall.EINVAL, "this machine has no interface nosuchif0"},
+		{"2001:db8::1", syscall.EAFNOSUPPORT, "no route from here (this machine has no IPv6)"},
+		{"192.0.2.1", &net.OpError{Op: "dial", Net: "udp", Err: syscall.ENETUNREACH}, "no route from here"},
+		{"192.0.2.1", &net.OpError{Op: "dial", Net: "udp", Err: syscall.EACCES}, "no route from here (permission denied)"},
+	} {
+		f := unroutable("connect", netip.MustParseAddr(c.addr), c.err)
+		if f.status != rota.Unknown || f.class != rota.ClassUnroutable || f.reason != "connect: "+c.want {
+			t.Errorf("%s, %v: got %+v, want %q", c.addr, c.err, f, c.want)
+		}
 	}
 }
 
@@ -60,13 +101,6 @@ func TestLocalFailures(t *testing.T) {
 	}
 	if f := r.classify(t.Context(), "connect", syscall.EHOSTUNREACH); !strings.Contains(f.reason, "host unreachable (reported by a router") {
 		t.Errorf("a host that is unreachable from afar: %q", f.reason)
-	}
-	// Errors of this machine.
-	_, err := net.DialUDP("udp", nil, &net.UDPAddr{IP: net.IPv4bcast, Port: 9})
-	for _, err := range []error{err, &net.OpError{Op: "dial", Net: "udp", Err: syscall.ENETUNREACH}} {
-		if f := unroutable("connect", r.addr, err); strings.Contains(f.reason, "dial udp") || !strings.HasPrefix(f.reason, "connect: no route from here") {
-			t.Errorf("no route of our own: %q", f.reason)
-		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
