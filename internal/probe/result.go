@@ -295,6 +295,10 @@ func (r *run) classifyTLS(phase string, err error) (finding, bool) {
 		switch {
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 			return down(rota.ClassTLS, "tls: closed during the handshake"), true
+		case strings.Contains(err.Error(), "IPv4-mapped IPv6 address"):
+			// Go cannot parse such a certificate, although curl can. "Unknown" would hide the server's real failures.
+			return down(rota.ClassTLS, "tls: a certificate has an IPv4-mapped address such as ::ffff:192.0.2.1, "+
+				"which rota cannot read; issue it again with the plain IPv4 address"), true
 		}
 		return down(rota.ClassTLS, "tls: %s", strings.TrimPrefix(err.Error(), "tls: ")), true
 	}

@@ -245,6 +245,20 @@ func testTLS(t *testing.T) {
 	}
 	negative := self // with -2 as the serial number, behind the version
 	negative.Certificate = [][]byte{bytes.Replace(self.Certificate[0], []byte{0xa0, 3, 2, 1, 2, 2, 1, 2}, []byte{0xa0, 3, 2, 1, 2, 2, 1, 0xfe}, 1)}
+	withAddress := func(addr string) func(net.Conn) { // Go's own templates turn a mapped address into IPv4
+		const ipAddressTag = 0x87
+		raw := netip.MustParseAddr(addr).As16()
+		names := append([]byte{0x30, 18, ipAddressTag, 16}, raw[:]...)
+		template := *plate
+		template.ExtraExtensions = []pkix.Extension{{Id: []int{2, 5, 29, 17}, Value: names}}
+		der, err := x509.CreateCertificate(rand.Reader, &template, &template, key.Public(), key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return tlsServer(conf(tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}), ok)
+	}
+	const mapped = "down tls: tls: a certificate has an IPv4-mapped address such as ::ffff:192.0.2.1, " +
+		"which rota cannot read; issue it again with the plain IPv4 address"
 	const host = "www.example.org"
 	for _, c := range []struct {
 		name   string
@@ -268,6 +282,8 @@ func testTLS(t *testing.T) {
 		{"self-signed", tlsServer(conf(self), ok), rota.Check{Host: host}, "down certificate: certificate is self-signed; " + cureSelfSigned, ""},
 		{"self-signed, none", tlsServer(conf(self), ok), rota.Check{Host: host, Verify: rota.VerifyNone}, "up ok: status 200", "up ok: handshake, TLS 1.3"},
 		{"negative serial number, none", tlsServer(conf(negative), ok), rota.Check{Host: host, Verify: rota.VerifyNone}, "up ok: status 200", "up ok: handshake, TLS 1.3"},
+		{"mapped address", withAddress("::ffff:192.0.2.1"), rota.Check{Verify: rota.VerifyNone}, mapped, ""},
+		{"IPv6 address", withAddress("2001:db8::1"), rota.Check{Verify: rota.VerifyNone}, "up ok: status 200", "up ok: handshake, TLS 1.3"},
 		{"TLS 1.0", tlsServer(old10, ok), rota.Check{Host: host}, "down tls: tls: the target offers neither TLS 1.2 nor 1.3", ""},
 		{"RSA key exchange", card(tls.TLS_RSA_WITH_AES_256_CBC_SHA), rota.Check{Host: host}, "down tls: tls: alert 40 (handshake failure)", ""},
 		{"RSA key exchange, ca", card(tls.TLS_RSA_WITH_AES_256_CBC_SHA), rota.Check{Host: host, Verify: rota.VerifyCA}, "down tls: tls: alert 40 (handshake failure)", ""},
