@@ -17,7 +17,10 @@ type checkPlan struct {
 	planKey
 	configured *rota.Check
 	place      uint32 // in the scheduler's targetList.plans
-	invalid    error  // why the check can never run; nil: it can
+
+	lastQuickPage coarseOffset // at any address, see isQuickElsewhere; 0: never. Only the scheduler uses it.
+
+	invalid error // why the check can never run; nil: it can
 
 	allGroupsSince *atomic.Pointer[time.Time] // since when a target is known to refuse fastGroups; nil in it: none did
 }

@@ -26,6 +26,9 @@ const (
 	// uncountedSilences is how often in a row a quick page may stay silent before that counts as a failure. These
 	// probes keep the regular interval, so a page may be slow for two intervals, for example during a nightly job.
 	uncountedSilences = 2
+	// quickElsewhereFor is for how many intervals a quick page at one address shows that the page hangs at another
+	// address. A working target asks its page in every second interval.
+	quickElsewhereFor = 3
 	// probesWithoutPage is how many probes ask only port 80 after a possible rate limit or firewall at port 443.
 	probesWithoutPage = 6
 	// limitedFor is how long pages are skipped at an address that may have applied a rate limit to a configured check.
@@ -56,7 +59,7 @@ func (p pageResult) askedPort80() bool { return p == pageNotAsked || p == pageNo
 type pageState struct {
 	isNext   bool  // the next probe asks the page, and not port 80
 	isQuick  bool  // the last 2xx or 3xx was quick; a proxy's own errors say nothing about the speed of the page
-	silences uint8 // of a quick page, in a row; at most uncountedSilences
+	silences uint8 // of a quick page, in a row; at most uncountedSilences + 1
 	skips    uint8 // how many more probes ask only port 80
 
 	hasFailed bool // the page has failed, and neither has the target recovered nor has port 80 failed since
@@ -66,6 +69,8 @@ type pageState struct {
 type pageJob struct {
 	pageState
 	path string // empty: the check's own path
+
+	isQuickElsewhere bool // the page is silent here, and has lately been quick at another address
 }
 
 // mayBeOutdated reports whether the probe must ask port 80 for the path again. A deploy may have moved the redirect from
@@ -80,7 +85,7 @@ func (s pageState) after(page pageResult, status rota.Status, redirects bool) pa
 	if page == pageNotAsked {
 		return s.afterPort80(status)
 	}
-	next := s.afterPage(page)
+	next := s.afterPage(page, status)
 	next.hasFailed = s.hasFailed
 	if status == rota.Down || status == rota.Draining {
 		next.hasFailed = !page.askedPort80()
@@ -89,13 +94,14 @@ func (s pageState) after(page pageResult, status rota.Status, redirects bool) pa
 }
 
 // afterPage returns the state after a request for the page, except for hasFailed.
-func (s pageState) afterPage(page pageResult) pageState {
+func (s pageState) afterPage(page pageResult, status rota.Status) pageState {
 	switch page {
 	case pageSilent:
 		if !s.isQuick {
 			return pageState{}
 		}
-		return pageState{isNext: true, isQuick: true, silences: min(s.silences+1, uncountedSilences)}
+		hasPassed := status == rota.Up // so the ports alternate again
+		return pageState{isNext: !hasPassed, isQuick: true, silences: min(s.silences, uncountedSilences) + 1}
 	case pageBadGateway:
 		return pageState{isNext: true, isQuick: s.isQuick}
 	case pageNoHandshake, pageRefused:
@@ -123,12 +129,13 @@ func (s pageState) afterPort80(status rota.Status) pageState {
 
 // isWorking reports whether the target is up, and no failure or silence is being confirmed.
 func (e *entry) isWorking() bool {
-	return e.opinion.Status == rota.Up && e.failures == 0 && e.page.silences == 0
+	hasUncountedSilence := 0 < e.page.silences && e.page.silences <= uncountedSilences
+	return e.opinion.Status == rota.Up && e.failures == 0 && !hasUncountedSilence
 }
 
 // pageJobFor returns what the next probe of e knows about the page.
 func (s *scheduler) pageJobFor(e *entry) pageJob {
-	page := pageJob{pageState: e.page, path: s.pagePaths[e.id()]}
+	page := pageJob{pageState: e.page, path: s.pagePaths[e.id()], isQuickElsewhere: s.isQuickElsewhere(e)}
 	mustPause := func(pause time.Duration) bool {
 		return s.limited.has(s.list.addresses.at(int(e.place)), s.now(), pause)
 	}
@@ -141,6 +148,30 @@ func (s *scheduler) pageJobFor(e *entry) pageJob {
 		page.isNext = page.isNext && !mustPause(limitedWithoutVoteFor)
 	}
 	return page
+}
+
+// isQuickElsewhere tells a hung application from a slow database that all servers share. It reports whether the silent
+// page of e has been quick since its first silence, which must have been at another address.
+func (s *scheduler) isQuickElsewhere(e *entry) bool {
+	if e.page.silences == 0 {
+		return false
+	}
+	oldest := coarse(s.now() - quickElsewhereFor*int64(e.plan.check.Interval))
+	return e.plan.lastQuickPage >= max(s.firstSilences[e.id()], oldest)
+}
+
+// notePageSpeed keeps the times that isQuickElsewhere needs. e.page already includes the probe.
+func (s *scheduler) notePageSpeed(e *entry, t *Trace) {
+	began := coarse(int64(t.Started.Sub(s.base)))
+	if t.page == pageQuick {
+		e.plan.lastQuickPage = max(e.plan.lastQuickPage, began)
+	}
+	switch {
+	case e.page.silences == 0:
+		delete(s.firstSilences, e.id())
+	case e.page.silences == 1 && t.page == pageSilent:
+		s.firstSilences[e.id()] = began
+	}
 }
 
 // applyRedirect adds a probe to e.page, and returns the observation to use. awaitsPage says that the probe is not
@@ -160,6 +191,7 @@ func (s *scheduler) applyRedirect(e *entry, t *Trace, o rota.Observation) (_ rot
 	sawOnlyRedirect := t.redirectsToPage && t.page == pageNotAsked
 	hasTriedPage := e.successes > 0 || e.page.skips > 0 // since the last failure
 	e.page = e.page.after(t.page, o.Status, t.redirectsToPage)
+	s.notePageSpeed(e, t)
 	if sawOnlyRedirect && !hasTriedPage && e.opinion.Status != rota.Up {
 		return notCounted(o, "rota asks for the https page first"), true
 	}
@@ -324,12 +356,12 @@ func (r *run) judgeSilentPage() finding {
 	const silent = "no response within %v after the redirect to https"
 	timeout := r.plan.check.Timeout
 	switch {
-	case !r.page.isQuick:
-		return up(silent+", but the page may just be slow", timeout)
-	case r.page.silences < uncountedSilences:
+	case r.page.isQuick && r.page.silences < uncountedSilences:
 		return unknown(rota.ClassTimeout, silent+": not counted, the page may be slow for a moment", timeout)
+	case r.page.isQuickElsewhere:
+		return down(rota.ClassTimeout, silent, timeout)
 	}
-	return down(rota.ClassTimeout, silent, timeout)
+	return up(silent+", but the page may just be slow", timeout)
 }
 
 // fetchPage sends the request to port 443. The handshake gets a third of the timeout, so that the same probe can still

@@ -215,13 +215,13 @@ func TestProbesBehindARedirect(t *testing.T) {
 		"a firewall and a slow port 80": {"301/2.5s", "502 drop", "80 443 down 443 80 80 80 up"},
 		"an old 502 is forgotten":       {"301 301 500 301", "502 200", "80 443 down 443 443 up 80 443 80 down 80 443 80 up"},
 
-		"a quick page hangs":          {"301", "200/1.4s silent", "80 443 up 80 443 443 443 down 443"},
-		"a hung page returns":         {"301", "200 silent silent silent 200", "80 443 up 80 443 443 443 down 443 443 up 80"},
+		"the only page hangs":         {"301", "200/1.4s silent", "80 443 up 80 443 443 443 80 443 80"},
+		"port 80 dies during a hang":  {"301 301 refuse", "200 silent", "80 443 up 80 443 443 443 80 down"},
 		"two silences, twice":         {"301", "200 silent silent 200 silent silent 200", "80 443 up 80 443 443 443 80 443 443 443 80"},
 		"a slow page is silent":       {"301", "200 200/1.6s silent", "80 443 up 80 443 80 443 80 443 80 443 80"},
 		"a page has never answered":   {"301", "silent", "80 443 up 80 443 80 443 80 443 80"},
 		"502 makes no page quick":     {"301", "silent 502 silent", "80 443 up 80 443 down 443 443 up 80 443 80 443 80"},
-		"502 leaves a page quick":     {"301", "200 502 silent", "80 443 up 80 443 down 443 443 443 443"},
+		"502 leaves a page quick":     {"301", "200 502 silent", "80 443 up 80 443 down 443 443 443 443 up 80 443"},
 		"a late 502 fails":            {"301", "200 502/2.5s", "80 443 up 80 443 down"},
 		"silence ends in a dead host": {"301 301 drop", "200 silent drop", "80 443 up 80 443 443 80 down"},
 	} {
@@ -231,6 +231,72 @@ func TestProbesBehindARedirect(t *testing.T) {
 				check.Fall = 1 // so that every counted failure shows
 				if got, _ := probeScript(t, check, c.port80, c.port443, len(want)); !slices.Equal(got, want) {
 					t.Errorf("\ngot  %v\nwant %v", got, want)
+				}
+			})
+		})
+	}
+}
+
+// A page that is silent at one server fails only while the other server shows that the page is quick.
+func TestSilentPageIsComparedWithOtherServers(t *testing.T) {
+	type phase struct {
+		main, standby string // the replies of their pages
+		lasts         time.Duration
+		want          string // the votes on main and standby at the end
+	}
+	const aWhile = 2 * time.Minute
+	for name, c := range map[string]struct {
+		standbyHost string
+		phases      []phase
+		staysUp     bool // no vote is ever down
+	}{
+		"one server hangs and returns": {"www", []phase{
+			{"silent", "200", 55 * time.Second, "down up"}, {"silent", "200", aWhile, "down up"}, {"200", "200", aWhile, "up up"},
+		}, false},
+		"all servers are slow":     {"www", []phase{{"200/4s", "200/4s", aWhile, "up up"}}, true},
+		"the other server is slow": {"www", []phase{{"silent", "200/2s", aWhile, "up up"}}, true},
+		"another name is quick":    {"shop", []phase{{"silent", "200", aWhile, "up up"}}, true},
+		"a slow standby replaces a dead server": {"www", []phase{
+			{"200", "200/4s", aWhile, "up down"}, {"200/4s", "200/4s", aWhile, "up up"}, {"502", "200/4s", aWhile, "down up"},
+		}, false},
+		"only one server recovers": {"www", []phase{
+			{"silent", "silent", aWhile, "up up"}, {"silent", "200", aWhile, "down up"},
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, now := newRedirectingProxies(t), phase{main: "200", standby: "200"}
+				w.reply = redirectTo(func(r *http.Request) string {
+					server := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+					if netip.MustParseAddrPort(server.String()).Addr() == mainProxy {
+						return now.main
+					}
+					return now.standby
+				})
+				main := rota.NewTarget(mainProxy, plainCheck("www"))
+				standby := rota.NewTarget(standbyProxy, plainCheck(c.standbyHost))
+				p := New(Options{Network: w})
+				p.Set([]rota.Target{main, standby})
+				runProber(t, p)
+				time.Sleep(time.Minute)
+				votes := func() string {
+					return fmt.Sprint(p.Report().Opinion(main.ID).Status, " ", p.Report().Opinion(standby.ID).Status)
+				}
+
+				for _, next := range c.phases {
+					w.change(func() { now = next })
+					for range next.lasts / time.Second {
+						time.Sleep(time.Second)
+						if c.staysUp && votes() != "up up" {
+							t.Fatalf("during %+v, the votes are %s", next, votes())
+						}
+					}
+					if votes() != next.want {
+						t.Fatalf("after %+v, the votes are %s", next, votes())
+					}
+				}
+				if seen := p.Evidence(main.ID); c.staysUp && (seen.SawHTTPS || seen.Redirect == "") {
+					t.Errorf("readiness does not learn that the check sees only the redirect: %+v", seen)
 				}
 			})
 		})
@@ -648,11 +714,11 @@ func TestOnlyAnUnusualPathNeedsMemory(t *testing.T) {
 	p.Set([]rota.Target{target})
 	s := newScheduler(p, nil)
 	s.applyTargets()
-	s.pagePaths[target.ID] = "/app/"
+	s.pagePaths[target.ID], s.firstSilences[target.ID] = "/app/", 1
 	p.Set(nil)
 	s.applyTargets()
-	if len(s.pagePaths) != 0 {
-		t.Errorf("a removed target has left %v", s.pagePaths)
+	if len(s.pagePaths)+len(s.firstSilences) != 0 {
+		t.Errorf("a removed target has left %v and %v", s.pagePaths, s.firstSilences)
 	}
 }
 

@@ -69,7 +69,8 @@ type scheduler struct {
 	joint             jointVotes
 	shared            sharedFailures
 	limited           limitedAddresses
-	pagePaths         map[rota.TargetID]string // only of the few targets whose page is not the check's own path
+	pagePaths         map[rota.TargetID]string       // only of the few targets whose page is not the check's own path
+	firstSilences     map[rota.TargetID]coarseOffset // only of the targets whose quick page is silent now
 	pacer             pacer
 	routes4, routes6  familyRoutes
 	changedOpinions   []*rota.Opinion // with a new status, not yet logged
@@ -88,7 +89,8 @@ func newScheduler(p *Prober, ping *pinger) *scheduler {
 		joint:  jointVotes{of: map[rota.TargetID]*jointVote{}},
 		shared: sharedFailures{starting: map[portKey]*closedPort{}},
 
-		pagePaths: map[rota.TargetID]string{},
+		pagePaths:     map[rota.TargetID]string{},
+		firstSilences: map[rota.TargetID]coarseOffset{},
 	}
 }
 

@@ -155,6 +155,7 @@ func (s *scheduler) removeTarget(i int) {
 	s.queue.remove(i)
 	delete(s.doubts.of, s.list.id(i))
 	delete(s.pagePaths, s.list.id(i))
+	delete(s.firstSilences, s.list.id(i))
 	s.shared.noteRemoval(s.list.port(i))
 	s.pacer.addRate(s.list.plan(i), s.list.lazy(i), -1)
 	e := s.list.entry(i)
