@@ -303,6 +303,35 @@ func TestSilentPageIsComparedWithOtherServers(t *testing.T) {
 	}
 }
 
+// The other server was quick just before the database became slow, which says nothing about the present.
+func TestQuickPageBeforeTheSilenceDoesNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, check := newRedirectingProxies(t), plainCheck("www")
+		check.Fall = 1
+		w.reply = redirectTo(workingPage)
+		p := New(Options{Network: w})
+		p.Set([]rota.Target{rota.NewTarget(mainProxy, check), rota.NewTarget(standbyProxy, check)})
+		runProber(t, p)
+		time.Sleep(time.Minute)
+		isSlow := false
+		w.change(func() {
+			w.reply = redirectTo(func(*http.Request) string {
+				if isSlow {
+					return "silent"
+				}
+				isSlow = true
+				return "200"
+			})
+		})
+		for range 120 {
+			time.Sleep(time.Second)
+			if down := count(p, rota.Down); down > 0 {
+				t.Fatalf("%d servers are down", down)
+			}
+		}
+	})
+}
+
 func TestPathOfThePage(t *testing.T) {
 	for name, c := range map[string]struct{ check, redirect, want string }{
 		"no path":            {"", "/app/?a", "/app/?a"},
