@@ -39,7 +39,7 @@ func (s *Server) listenLocal(ctx context.Context) (net.Listener, error) {
 		return l, nil
 	}
 	s.noSocket = errors.Join(err, spareErr)
-	s.log.Error("there is no socket for commands on this machine; only api.listen answers them, with --addr", "err", s.noSocket)
+	s.log.Error("there is no socket for commands on this machine; only api.listen answers them, with --addr and a token", "err", s.noSocket)
 	return nil, nil
 }
 

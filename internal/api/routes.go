@@ -86,7 +86,7 @@ func (s *Server) routes() {
 	s.plain("GET /startupz", auth.AccessPublic, s.startupz)
 	if s.o.Registry != nil {
 		h := promhttp.HandlerFor(s.o.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: readTimeout})
-		s.plain("GET "+s.o.MetricsPath, auth.AccessRead, h.ServeHTTP)
+		s.plain("GET "+s.o.MetricsPath, auth.AccessMetrics, h.ServeHTTP)
 	}
 }
 

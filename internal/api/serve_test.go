@@ -34,7 +34,7 @@ func TestAccess(t *testing.T) {
 		"GET /api/v1/answers": auth.AccessRead,
 		"GET /api/v1/cluster": auth.AccessRead, "GET /api/v1/nameserver": auth.AccessRead, "GET /api/v1/explain": auth.AccessRead, "GET /api/v1/history": auth.AccessRead, "GET /api/v1/replay": auth.AccessKnown,
 		"GET /api/v1/incidents": auth.AccessRead, "GET /api/v1/availability": auth.AccessRead,
-		"GET /api/v1/events": auth.AccessRead, "GET /metrics": auth.AccessRead,
+		"GET /api/v1/events": auth.AccessRead, "GET /metrics": auth.AccessMetrics,
 		"GET /api/v1/problems": auth.AccessRead, "GET /api/v1/overview": auth.AccessRead, "GET /api/v1/proof": auth.AccessRead, "GET /api/v1/propagation": auth.AccessKnown,
 		"GET /api/v1/digest": auth.AccessRead, "GET /api/v1/freeze": auth.AccessRead, "GET /api/v1/instructions": auth.AccessRead,
 		"GET /api/v1/maintenance": auth.AccessRead, "POST /api/v1/failback": auth.AccessOperator,

@@ -15,18 +15,32 @@ import (
 
 // API is the HTTP listener.
 type API struct {
-	Listen         string // host:port; empty: only the unix socket in the data directory
-	ExternalURL    string // at which people reach the page; may be empty
-	CertFile       string // PEM; both or none
-	KeyFile        string
-	AutoTLS        bool  // instead of files: with a certificate that rota makes
-	ACME           *ACME // instead of both
-	AnonymousRead  bool  // whoever connects may look
-	AnonymousLocal bool  // requests on loopback that name this machine and are not forwarded may look
-	AnonymousActs  bool  // such requests may do what an operator may; no key sets it, only `rota demo`
-	Tokens         []Token
-	Proxy          *APIProxy // nil: no proxy signs people in
+	Listen        string // host:port; empty: only the unix socket in the data directory
+	ExternalURL   string // at which people reach the page; may be empty
+	CertFile      string // PEM; both or none
+	KeyFile       string
+	AutoTLS       bool  // instead of files: with a certificate that rota makes
+	ACME          *ACME // instead of both
+	Anonymous     Anonymous
+	AnonymousActs bool // local requests may do what an operator may; no key sets it, only `rota demo`
+	Tokens        []Token
+	Proxy         *APIProxy // nil: no proxy signs people in
 }
+
+// Anonymous says what requests without a token may read. Each value allows all that the values before it allow. A
+// request is local if it arrives on loopback, names this machine, and shows no sign of a proxy.
+type Anonymous uint8
+
+// The values of Anonymous.
+const (
+	AnonymousNone    Anonymous = iota
+	AnonymousMetrics           // local requests may read the metrics
+	AnonymousLocal             // local requests may read
+	AnonymousRead              // whoever connects may read
+)
+
+// anonymousByWord has the values of api.dashboard.anonymous. AnonymousMetrics has no word, because it is the default.
+var anonymousByWord = map[string]Anonymous{"none": AnonymousNone, "local": AnonymousLocal, "read": AnonymousRead}
 
 // TokensInClear reports whether tokens, or the secret of the proxy, cross the network without TLS.
 func (a API) TokensInClear() bool {
@@ -83,18 +97,18 @@ var apiTLSOrACMEKeys = append(slices.Clip(apiTLSKeys), field{
 
 var dashboardKeys = []field{
 	{
-		key: "anonymous", doc: "Who may read without a token. read: whoever connects; local: requests on loopback that show no sign of a proxy in their headers or their version of HTTP; none. Default: local on a loopback address, none elsewhere.",
+		key: "anonymous",
+		doc: "Who may read without a token. read: whoever connects; local: requests on loopback that show no sign of a proxy " +
+			"in their headers or their version of HTTP; none. Default: none, but on a loopback address local requests may " +
+			"read the metrics.",
 		shape: word("none", "local", "read"),
-		bind: by(func(_ *scope, n *syntax.Node, a *API) {
-			a.AnonymousRead, a.AnonymousLocal = n.Text == "read", n.Text == "local"
-		}, func(a *API) any {
-			switch {
-			case a.AnonymousRead:
-				return "read"
-			case a.AnonymousLocal:
-				return "local"
+		bind: by(func(_ *scope, n *syntax.Node, a *API) { a.Anonymous = anonymousByWord[n.Text] }, func(a *API) any {
+			for word, anonymous := range anonymousByWord {
+				if anonymous == a.Anonymous {
+					return word
+				}
 			}
-			return "none"
+			return nil
 		}),
 	},
 }
@@ -109,10 +123,13 @@ func readAPI(in *input, n, cluster *syntax.Node) API {
 	}
 	in.readMap(apiKeys, n, &a)
 	a.Proxy = readAPIProxy(in, n.Get("proxy"), a.Tokens)
-	if n.Get("dashboard").Get("anonymous") == nil {
-		a.AnonymousLocal = isLoopback(a.Listen)
-	} else if a.AnonymousRead && isLoopback(a.Listen) {
-		in.Warn(n.Get("dashboard").Get("anonymous").At, "write anonymous: local, unless you want that", "api: with anonymous: read, everybody who reaches a proxy on this machine may read, although rota listens on loopback")
+	anonymous := n.Get("dashboard").Get("anonymous")
+	if anonymous == nil && isLoopback(a.Listen) {
+		// The visitors of a proxy on this machine can look local, so the default opens only what Prometheus needs.
+		a.Anonymous = AnonymousMetrics
+	}
+	if a.Anonymous == AnonymousRead && isLoopback(a.Listen) {
+		in.Warn(anonymous.At, "write anonymous: local, unless you want that", "api: with anonymous: read, everybody who reaches a proxy on this machine may read, although rota listens on loopback")
 	}
 	if a.TokensInClear() && n.Get("tls") == nil {
 		hint := "add tls: auto, and rota makes a certificate"

@@ -76,6 +76,23 @@ var apiProxyFiles = tree{
 	"/etc/rota/two.key":   apiProxySecret + "\n" + apiProxySecret,
 }
 
+// The effective configuration must allow exactly what the file allows, although the default has no word.
+func TestAnonymous(t *testing.T) {
+	for text, want := range map[string]Anonymous{
+		`api: {}`:                                               AnonymousMetrics,
+		`api: {listen: "[::1]:9000"}`:                           AnonymousMetrics,
+		`api: {listen: ":8080"}`:                                AnonymousNone,
+		`api: {dashboard: {anonymous: none}}`:                   AnonymousNone,
+		`api: {dashboard: {anonymous: read}}`:                   AnonymousRead,
+		`api: {listen: ":8080", dashboard: {anonymous: local}}`: AnonymousLocal,
+	} {
+		c := parse(t, text)
+		if again := parse(t, string(c.Effective())); c.API.Anonymous != want || again.API.Anonymous != want {
+			t.Errorf("%s: got %d, and %d from the effective configuration, want %d", text, c.API.Anonymous, again.API.Anonymous, want)
+		}
+	}
+}
+
 func TestAPIProxy(t *testing.T) {
 	const file = `api: {listen: ":8080", proxy: {secret: {file: proxy.key}, user: X-Email, roles: {x-team: admin, "*": viewer}}}`
 	c := parse(t, file, apiProxyFiles)

@@ -201,7 +201,7 @@ func TestWhatNeedsARestart(t *testing.T) {
 		Node:        config.Node{Name: "a", Site: "a", Sandbox: config.SandboxAuto},
 		Cluster:     config.Cluster{Election: config.Raft, Listen: ":3648", CertFile: "crt", KeyFile: "key", CAFile: "ca"},
 		Agents:      []config.Agent{{Name: "a"}},
-		API:         config.API{Listen: "127.0.0.1:8080", AnonymousRead: true},
+		API:         config.API{Listen: "127.0.0.1:8080", Anonymous: config.AnonymousRead},
 		Healthagent: &config.Healthagent{Listen: ":3443", CertFile: "crt", KeyFile: "key", ClientCAFile: "ca"},
 	}
 	for want, c := range map[string]struct {
@@ -224,7 +224,7 @@ func TestWhatNeedsARestart(t *testing.T) {
 		"vantage.agents.healthagent.listen changed from :3443 to nothing:":                           {false, func(c *config.Config) { c.Healthagent = nil }},
 		"vantage.agents.healthagent.listen changed from :3443 to :1:":                                {false, func(c *config.Config) { c.Healthagent = &config.Healthagent{Listen: ":1"} }},
 		"node.sandbox changed from auto to off: restart rota to apply this, or undo the change; all": {false, func(c *config.Config) { c.Node.Sandbox = config.SandboxOff }},
-		"api.listen changed from 127.0.0.1:8080 to :1: restart rota to apply this":                   {false, func(c *config.Config) { c.API.Listen, c.API.AnonymousRead = ":1", false }},
+		"api.listen changed from 127.0.0.1:8080 to :1: restart rota to apply this":                   {false, func(c *config.Config) { c.API = config.API{Listen: ":1", CertFile: "new"} }},
 		"log.file changed from nothing to a.log:":                                                    {false, func(c *config.Config) { c.Log.File = "a.log" }},
 		"": {false, func(c *config.Config) {
 			same := *c.Healthagent
@@ -253,15 +253,15 @@ func TestWhatNeedsARestart(t *testing.T) {
 			t.Errorf("%q: what waits for a restart is in force: %+v", want, now)
 		}
 	}
-	// Anonymous reads are the default on a loopback address, but not on the other address, which is still in use.
+	// Anonymous reads are allowed on the new loopback address, but not on the other address, which is still in use.
 	open := base
 	open.API = config.API{Listen: ":8080"}
-	if now, _, _ := configfile.UntilRestart(&open, &base); now.API.AnonymousRead {
+	if now, _, _ := configfile.UntilRestart(&open, &base); now.API.Anonymous != config.AnonymousNone {
 		t.Error("whoever connects over the network may read until the restart")
 	}
 	local := base
-	local.API = config.API{Listen: "127.0.0.1:8081", AnonymousLocal: true}
-	if now, _, _ := configfile.UntilRestart(&base, &local); now.API.AnonymousRead || !now.API.AnonymousLocal {
+	local.API = config.API{Listen: "127.0.0.1:8081", Anonymous: config.AnonymousLocal}
+	if now, _, _ := configfile.UntilRestart(&base, &local); now.API.Anonymous != config.AnonymousLocal {
 		t.Errorf("from read to local: %+v", now.API)
 	}
 }
@@ -386,7 +386,7 @@ func isWrong(n *Node) bool {
 // reloaded has the fields of a configuration that need no restart, by what puts a new value in force. Lists count as a whole, since they are replaced as a whole.
 var reloaded = map[string]string{
 	"configfile.Next":       "Spec Services NodesVote Agents",
-	"fileUser.Admit":        "API.CertFile API.KeyFile API.AutoTLS API.ACME.Email API.ACME.Names API.ACME.Directory API.ACME.CAFile API.AnonymousRead API.AnonymousLocal API.Tokens API.Proxy.Secret API.Proxy.UserHeader API.Proxy.GroupsHeader API.Proxy.Roles Healthagent.CertFile Healthagent.KeyFile Healthagent.ClientCAFile",
+	"fileUser.Admit":        "API.CertFile API.KeyFile API.AutoTLS API.ACME.Email API.ACME.Names API.ACME.Directory API.ACME.CAFile API.Anonymous API.Tokens API.Proxy.Secret API.Proxy.UserHeader API.Proxy.GroupsHeader API.Proxy.Roles Healthagent.CertFile Healthagent.KeyFile Healthagent.ClientCAFile",
 	"reconfigureNameServer": "DNS.Zones DNS.Packed DNS.Earlier DNS.Keys DNS.RateLimit.PerSecond DNS.RateLimit.Slip DNS.ExemptClients DNS.NoCookies DNS.ECS DNS.GeoIP",
 	"a new activeConfig":    "Publishers Keys Ownership.Owner Ownership.Registry Ownership.Prefix Kubernetes TargetFiles Receivers",
 	"read at each use":      "API.ExternalURL Node.ProgramUser Uplink.Checks Uplink.Need Places Commands Offer.Publish Offer.Checks Offer.Networks",
@@ -617,14 +617,14 @@ func TestAccessChangesWhileAnEditWaits(t *testing.T) {
 			read := n.Load
 			n.Load = func() (*config.Config, error) {
 				cfg, err := read()
-				cfg.API.AnonymousRead = !cfg.API.AnonymousRead
+				cfg.API.Anonymous = config.AnonymousRead
 				return cfg, err
 			}
 		})
-		was := n.current.config().API.AnonymousRead
+		was := n.current.config().API.Anonymous
 		last.Process().HangUp()
 		time.Sleep(100 * time.Millisecond)
-		if now := n.current.Load(); now.cfg.API.AnonymousRead == was || now.file.EditWaitsSince.IsZero() {
+		if now := n.current.Load(); now.cfg.API.Anonymous == was || now.file.EditWaitsSince.IsZero() {
 			t.Errorf("the access is unchanged, or no edit waits: %+v", now.file)
 		}
 	})

@@ -37,7 +37,7 @@ func (s *Site) showLogin(w http.ResponseWriter, r *http.Request, p *login, statu
 	f.Title, f.Icon = "Sign in", "unknown"
 	f.IsLogin = true
 	if p.Text = "Sign in with a token to make changes. The token's role decides what you may change."; !auth.AccessRead.Allows(f.Caller.Role) {
-		p.Text = "You need a token to see these pages."
+		p.Text = "You need to sign in to see these pages."
 	}
 	if f.onlyReads() {
 		p.Text = "This page is read-only, because you did not open it from a page where you were signed in. Sign in again to make changes."

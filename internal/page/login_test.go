@@ -21,6 +21,15 @@ func TestLoginPageTellsNothing(t *testing.T) {
 	}
 }
 
+// A default installation has no token, so the command comes before the field for a token.
+func TestLoginPageNamesTheCommandFirst(t *testing.T) {
+	_, h := siteWith(t, 1, func(o *api.Options) { o.Admission = auth.Admission{} })
+	before, _, hasField := strings.Cut(load(h, "/login"), `name="token"`)
+	if !hasField || !strings.Contains(before, "<pre>rota login</pre>") {
+		t.Errorf("the page begins with\n%s", before)
+	}
+}
+
 func TestLoginPageOffersToSignInOnce(t *testing.T) {
 	_, h := siteWith(t, 1, func(o *api.Options) { o.Admission = auth.Admission{} })
 	for _, path := range []string{"/login", "/login?code=ABCDEF"} {

@@ -44,6 +44,7 @@ func browseManyServices(t *testing.T, script string) {
 	serveOn(t, host, "["+longAddress+"]:8011", new(atomic.Bool))
 	var config strings.Builder
 	config.WriteString(`node: {data_dir: DATA}
+api: {dashboard: {anonymous: local}} # embedded pages cannot sign in
 defaults: {interval: 2s, timeout: 2s}
 dns: {listen: "127.0.0.1:5354", zones: {lb.example.org: {ns: [ns1.example.org, ns2.example.org]}}}
 services:

@@ -56,6 +56,7 @@ http {
 	access_log off; client_body_temp_path DIR; proxy_temp_path DIR; fastcgi_temp_path DIR; uwsgi_temp_path DIR; scgi_temp_path DIR;
 	server { listen 8100; listen 8101 ssl; ssl_certificate CERT; ssl_certificate_key KEY; NGINX }
 	server { listen 8102; location / { proxy_pass http://127.0.0.1:8080; } }
+	server { listen 8104; location / { proxy_pass http://127.0.0.1:8080; proxy_http_version 1.1; } } # the default since 1.29.7
 	server { listen 8103; location / { proxy_pass http://127.0.0.1:8080; include /etc/nginx/proxy_params; } }
 }`},
 		{"haproxy -db -f", `global
@@ -178,8 +179,8 @@ func (v *visitor) send(action, fields, want string) {
 
 // use signs in, freezes rota, sees the change arrive, ends the freeze, and signs out.
 func (v *visitor) use(base string) {
-	v.load(http.MethodGet, strings.TrimSuffix(base, "/"), nil, "You need a token to see these pages")
-	v.load(http.MethodGet, base+"services/www.lb.test", nil, "You need a token to see these pages")
+	v.load(http.MethodGet, strings.TrimSuffix(base, "/"), nil, "You need to sign in to see these pages")
+	v.load(http.MethodGet, base+"services/www.lb.test", nil, "You need to sign in to see these pages")
 	v.send(v.find(`action="([^"]*)"`), "token="+proxyToken+"&next="+v.find(`name="next" value="([^"]*)"`), "Drain…")
 	plain := *v.at
 	plain.Scheme = "http"
@@ -204,7 +205,7 @@ func (v *visitor) use(base string) {
 	v.send("", "do=freeze&reason=moving", "End the freeze")
 	event()
 	v.send("", "do=thaw&shown="+v.find(`name="shown" value="([^"]*)"`), `value="freeze"`)
-	v.send(v.find(`class="who" method="post" action="([^"]*)"`), "", "You need a token to see these pages")
+	v.send(v.find(`class="who" method="post" action="([^"]*)"`), "", "You need to sign in to see these pages")
 }
 
 // TestPagesBehindProxies puts the real proxies before a node with the default address and rights.
@@ -221,7 +222,7 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 	n := newNode(t, config)
 	n.machine, n.env = host, []string{"TOKEN=" + proxyToken}
 	n.start()
-	host.run(t, "", "curl", "--noproxy", "*", "-fsS", "http://127.0.0.1:8080/api/v1/services") // programs of the machine need no token
+	host.run(t, "", "curl", "--noproxy", "*", "-fsS", "http://127.0.0.1:8080/metrics") // Prometheus on this machine needs no token
 	for name, base := range startProxies(t, host, ca) {
 		eventually(t, name+" answers", func() bool {
 			resp, err := newVisitor(t, network.client, host, ca).client.Get(base + "livez")
@@ -235,14 +236,14 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 	t.Run("a visitor types the address", func(t *testing.T) {
 		for _, port := range []string{"8100", "8200", "8300"} { // the manual's examples
 			v := newVisitor(t, network.client, host, ca)
-			v.load(http.MethodGet, "http://"+host.addr+":"+port+"/rota/", nil, "You need a token to see these pages")
+			v.load(http.MethodGet, "http://"+host.addr+":"+port+"/rota/", nil, "You need to sign in to see these pages")
 		}
 	})
 
 	t.Run("a visitor types the address of a proxy without headers", func(t *testing.T) {
-		for _, port := range []string{"8102", "8202", "8302"} {
+		for _, port := range []string{"8102", "8104", "8202", "8302"} {
 			v := newVisitor(t, network.client, host, ca)
-			v.load(http.MethodGet, "http://"+host.addr+":"+port+"/", nil, "You need a token to see these pages")
+			v.load(http.MethodGet, "http://"+host.addr+":"+port+"/", nil, "You need to sign in to see these pages")
 		}
 	})
 

@@ -26,6 +26,7 @@ node: {name: e2e, site: here, data_dir: DATA}
 log: {level: debug}
 api:
   listen: "127.0.0.1:API"
+  dashboard: {anonymous: local}
   tokens: [{name: ops, role: admin, token: HUSH}]
   proxy: {secret: HUSH, roles: {staff: viewer}}
 dns: {listen: "DNS", zones: {lb.test: {ns: [ns1.lb.test], records: "ns1 60 IN A 127.0.0.1", dnssec: {key: {file: DIR/key}}}}}

@@ -111,7 +111,7 @@ func TestSecretsOfChecksAreNotShown(t *testing.T) {
 	n := newNode(t, strings.NewReplacer("WEB", fmt.Sprint(web), "LINE", fmt.Sprint(line), "API", fmt.Sprint(api), "DIR", dir, "PLAIN", plainSecret, "RANDOM", randomSecret).Replace(`
 node: {name: e2e, site: here, data_dir: DATA}
 log: {level: debug}
-api: {listen: "127.0.0.1:API"}
+api: {listen: "127.0.0.1:API", dashboard: {anonymous: local}} # what readers without a token see is tested too
 dns: {listen: "DNS", zones: {lb.test: {ns: [ns1.lb.test], records: "ns1 60 IN A 127.0.0.1"}}}
 defaults: {interval: 500ms, fast_interval: 50ms, fall: 1, rise: 1}
 services:

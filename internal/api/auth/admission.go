@@ -23,6 +23,7 @@ type Admission struct {
 	Proxy         *Proxy // nil: no proxy signs people in
 	AnonymousRead bool   // all requests without a token may read
 	LocalRole     Role   // role of requests without a token on loopback that name this machine and are not forwarded
+	LocalMetrics  bool   // such requests may read the metrics, whatever their role is
 
 	// A certificate turns TLS on. It is read from PEM files, and again when they change, or a function returns it at
 	// each handshake.

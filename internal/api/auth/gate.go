@@ -101,6 +101,7 @@ type Access uint8
 const (
 	AccessNobody   Access = iota
 	AccessPublic          // everybody
+	AccessMetrics         // as AccessRead, and local requests if Admission.LocalMetrics is set
 	AccessRead            // RoleAnonymous and above
 	AccessKnown           // RoleViewer and above: the request costs other servers something, or its answer is not public in the DNS
 	AccessOperator        // RoleOperator and above
@@ -113,7 +114,7 @@ func (a Access) Allows(r Role) bool {
 	switch a {
 	case AccessPublic:
 		return true
-	case AccessRead:
+	case AccessMetrics, AccessRead:
 		return r >= RoleAnonymous
 	case AccessKnown:
 		return r >= RoleViewer
@@ -213,12 +214,13 @@ type guard struct {
 	tokens        []Token
 	proxy         *Proxy // nil: none
 	remote, local Role   // of TCP callers without a token
+	localMetrics  bool
 	hosts         []string
 	cross         *http.CrossOriginProtection
 }
 
 func newGuard(o Admission) (guard, error) {
-	g := guard{tokens: o.Tokens, proxy: o.Proxy, hosts: hostNames(), cross: http.NewCrossOriginProtection()}
+	g := guard{tokens: o.Tokens, proxy: o.Proxy, localMetrics: o.LocalMetrics, hosts: hostNames(), cross: http.NewCrossOriginProtection()}
 	if o.AnonymousRead {
 		g.remote = RoleAnonymous
 	}
@@ -249,6 +251,11 @@ func (g guard) anonymous(by reach) Role {
 		return g.remote
 	}
 	return RoleNone
+}
+
+// isOpenLocally reports whether local requests have this access without a token.
+func (g guard) isOpenLocally(a Access) bool {
+	return a.Allows(g.local) || a == AccessMetrics && g.localMetrics
 }
 
 // Refusal says why a request is not allowed.
@@ -362,9 +369,11 @@ func (s *Gate) admit(g guard, r *http.Request, a Access, page bool) (Caller, *Re
 		return Caller{}, bad
 	case a.Allows(c.Role):
 		return c, nil
+	case c.reach == reachLocal && g.isOpenLocally(a):
+		return c, nil
 	case c.noRole != nil:
 		return c, c.noRole
-	case c.reach == reachRebound && a.Allows(g.local):
+	case c.reach == reachRebound && g.isOpenLocally(a):
 		return c, &Refusal{http.StatusMisdirectedRequest, "this host name is not one of this server's, so it needs a token: use the server's address"}
 	case c.Role == RoleNone || c.Role == RoleAnonymous:
 		return c, &Refusal{http.StatusUnauthorized, "this needs a token of api.tokens, sent as Authorization: Bearer TOKEN (the rota command takes it from ROTA_TOKEN or ROTA_TOKEN_FILE), or the unix socket"}
@@ -374,7 +383,16 @@ func (s *Gate) admit(g guard, r *http.Request, a Access, page bool) (Caller, *Re
 
 // String returns which callers have the access.
 func (a Access) String() string {
-	return [...]string{"nobody", "everybody", "anonymous where allowed, else viewer", "viewer", "operator", "admin", "agent, or operator"}[min(int(a), 6)]
+	return [...]string{
+		AccessNobody:   "nobody",
+		AccessPublic:   "everybody",
+		AccessMetrics:  "anonymous or local where allowed, else viewer",
+		AccessRead:     "anonymous where allowed, else viewer",
+		AccessKnown:    "viewer",
+		AccessOperator: "operator",
+		AccessAdmin:    "admin",
+		AccessAgent:    "agent, or operator",
+	}[min(a, AccessAgent)]
 }
 
 // httpError returns an error for people, with a status code as the API has it.

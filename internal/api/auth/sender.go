@@ -100,7 +100,8 @@ func (g guard) reachOf(r *http.Request) reach {
 // hasSignOfProxy reports whether the headers or the protocol of a request show that a proxy has sent it.
 func hasSignOfProxy(r *http.Request) bool {
 	_, hasProxyPassword := r.Header["Authorization"] // Basic, because a request with a token does not get here
-	// By default, nginx speaks HTTP/1.0 and sends rota's own address as the Host. Browsers, curl and Prometheus use 1.1 or 2.
+	// By default, nginx sends rota's own address as the Host, and before 1.29.7 it speaks HTTP/1.0. Browsers, curl and
+	// Prometheus use 1.1 or 2. The requests of a newer nginx cannot be told from theirs.
 	hasOldProtocol := !r.ProtoAtLeast(1, 1)
 	return isForwarded(r) || hasProxyPassword || hasOldProtocol
 }

@@ -124,12 +124,17 @@ func ConfiguredAddress(c config.Cluster) (address, port string, err error) {
 func AdmissionOf(c config.API) (auth.Admission, error) {
 	tokens, tokensErr := tokensOf(c)
 	proxy, proxyErr := proxyOf(c.Proxy)
-	a := auth.Admission{AnonymousRead: c.AnonymousRead, CertFile: c.CertFile, KeyFile: c.KeyFile, Tokens: tokens, Proxy: proxy}
-	switch {
-	case c.AnonymousActs:
-		a.LocalRole = auth.RoleOperator
-	case c.AnonymousLocal:
+	a := auth.Admission{CertFile: c.CertFile, KeyFile: c.KeyFile, Tokens: tokens, Proxy: proxy}
+	switch c.Anonymous {
+	case config.AnonymousMetrics:
+		a.LocalMetrics = true
+	case config.AnonymousLocal:
 		a.LocalRole = auth.RoleAnonymous
+	case config.AnonymousRead:
+		a.AnonymousRead = true
+	}
+	if c.AnonymousActs {
+		a.LocalRole = auth.RoleOperator
 	}
 	return a, errors.Join(tokensErr, proxyErr)
 }

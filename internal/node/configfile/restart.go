@@ -114,8 +114,7 @@ func UntilRestart(old, next *config.Config) (now *config.Config, held bool, err 
 	if mixed.API.Listen != old.API.Listen {
 		mixed.API.Listen = old.API.Listen
 		// Who may read without a token depends on the address, so only what both allow counts.
-		mixed.API.AnonymousRead = old.API.AnonymousRead && next.API.AnonymousRead
-		mixed.API.AnonymousLocal = (old.API.AnonymousRead || old.API.AnonymousLocal) && (next.API.AnonymousRead || next.API.AnonymousLocal) && !mixed.API.AnonymousRead
+		mixed.API.Anonymous = min(old.API.Anonymous, next.API.Anonymous)
 	}
 	if old.DNS != nil && mixed.DNS != nil {
 		mixed.DNS = new(*mixed.DNS)

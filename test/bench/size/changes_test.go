@@ -158,7 +158,7 @@ func (n *node) reloadAll() string {
 func (n *node) get(path string) string {
 	n.b.Helper()
 	before, begun := n.used(), time.Now()
-	r, err := n.client.Get("http://" + n.api + path)
+	r, err := n.request(path)
 	if err != nil {
 		return fmt.Sprintf("failed after %s: %v", round(time.Since(begun)), err)
 	}

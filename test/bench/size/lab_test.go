@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -55,7 +54,7 @@ func newLab(b *testing.B, s setup) *lab {
 	}
 	free := func() string { return fmt.Sprintf("127.0.0.1:%d", peers.FreePort(b)) }
 	for i := range s.nodes {
-		l.members = append(l.members, &node{lab: l, number: i, dir: b.TempDir(), api: free(), dns: free(), peer: free(), client: http.Client{Timeout: patience}})
+		l.members = append(l.members, &node{lab: l, number: i, dir: b.TempDir(), api: free(), dns: free(), peer: free()})
 	}
 	if s.bind {
 		server := peers.Start(b, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: zone + "."}}})

@@ -3,7 +3,9 @@
 package size
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -15,6 +17,8 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
+
+	"github.com/rota-dns/rota/internal/api"
 )
 
 // patience limits each measurement.
@@ -26,7 +30,6 @@ type node struct {
 	number         int
 	dir            string
 	api, dns, peer string // addresses
-	client         http.Client
 	process        *exec.Cmd
 	begun          time.Time
 	ended          chan struct{}
@@ -61,6 +64,15 @@ func (n *node) launch(server *exec.Cmd) string {
 	n.b.Cleanup(n.stop)
 	n.await("an answer", time.Millisecond, func() bool { return n.addresses(0) > 0 })
 	return took(time.Since(n.begun), n.used())
+}
+
+// request sends a GET to the API over the unix socket, which needs no token.
+func (n *node) request(path string) (*http.Response, error) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", api.FindSocket(filepath.Join(n.dir, "data")))
+	}
+	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: patience}
+	return client.Get("http://localhost" + path)
 }
 
 // await waits for a condition while the process runs.
@@ -183,7 +195,7 @@ func (n *node) atRest() string {
 // waitForAPI returns the time since the process began.
 func (n *node) waitForAPI() string {
 	n.await("the API", 10*time.Millisecond, func() bool {
-		r, err := n.client.Get("http://" + n.api + "/readyz")
+		r, err := n.request("/readyz")
 		return err == nil && r.Body.Close() == nil
 	})
 	return took(time.Since(n.begun), n.used())

@@ -62,7 +62,7 @@ func (n *node) waitForVotes(status string, targets int) {
 	n.b.Helper()
 	n.await(fmt.Sprint(targets, " targets that are ", status), n.interval/30, func() bool {
 		var vantages struct{ Items []map[string]any }
-		if r, err := n.client.Get("http://" + n.api + "/api/v1/vantages"); err == nil {
+		if r, err := n.request("/api/v1/vantages"); err == nil {
 			_ = json.NewDecoder(r.Body).Decode(&vantages) // it is asked again
 			r.Body.Close()
 		}
