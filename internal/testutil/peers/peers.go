@@ -9,7 +9,7 @@
 //   - Other servers: process.go, haproxy.go, endpoints.go, nodeexporter.go, pebble.go
 //   - Clients: raftadmin.go
 //   - Kubernetes: kubernetes.go, gatewayapi.go, helm.go
-//   - Networks and system calls: namespace.go, system_linux.go, system_other.go
+//   - Networks and system calls: namespace.go, offline_linux.go, system_linux.go, system_other.go
 //   - Settings of a test run: memory.go, testcache.go
 //   - The program under test: rota.go
 package peers
