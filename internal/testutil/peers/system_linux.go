@@ -31,10 +31,19 @@ func stay() func() {
 		panic(err)
 	}
 	return func() {
-		enter(back)
+		if !isIn(back) { // without root, even entering the thread's own network fails
+			enter(back)
+		}
 		back.Close()
 		runtime.UnlockOSThread()
 	}
+}
+
+// isIn reports whether the thread is known to be in a network.
+func isIn(network *os.File) bool {
+	wanted, errWanted := network.Stat()
+	current, errCurrent := os.Stat(thisNetwork)
+	return errWanted == nil && errCurrent == nil && os.SameFile(wanted, current)
 }
 
 func enter(f *os.File) {
