@@ -244,7 +244,7 @@ services:
 	if code, out, _ := check(t, "www.example.org", "said", "--config", file); code != 1 || !strings.Contains(out, "not probed") {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if code, _, errs := check(t, "--last", "http://192.0.2.1/", "--config", file); code != 2 || !strings.Contains(errs, "--last needs SERVICE") {
+	if code, _, errs := check(t, "--last", "http://127.0.0.1:1/", "--config", file); code != 2 || !strings.Contains(errs, "--last needs SERVICE") {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 	if code, _, errs := check(t, "www.example.org", "wbe", "--config", file); code != 2 || !strings.Contains(errs, "it has bad, said, web") {

@@ -17,9 +17,13 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	peers.Offline()
+	goleak.VerifyTestMain(m)
+}
 
 const (
 	viewerToken   = "viewer-0123456789abcdef"

@@ -31,6 +31,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	peers.Offline()
 	if dir := os.Getenv(childEnv); dir != "" {
 		child(dir)
 		return

@@ -24,6 +24,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	peers.Offline()
 	peers.InMemory()
 	goleak.VerifyTestMain(m)
 }

@@ -15,9 +15,13 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	peers.Offline()
+	goleak.VerifyTestMain(m)
+}
 
 var epoch = time.Unix(1_700_000_000, 0).UTC()
 

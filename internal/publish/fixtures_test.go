@@ -22,6 +22,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	peers.Offline()
 	// Most tests wait for servers: with one for each processor the machine would idle. What is given to `go test` counts.
 	flag.Set("test.parallel", "6")
 	peers.InMemory()

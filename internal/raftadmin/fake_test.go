@@ -11,9 +11,14 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	peers.Offline()
+	goleak.VerifyTestMain(m)
+}
 
 // patience is how long a test waits at most.
 const patience = 2 * time.Minute

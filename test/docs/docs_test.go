@@ -148,13 +148,14 @@ var program = sync.OnceValues(func() (string, error) {
 	build := exec.Command("go", "build", "-buildvcs=false", "-o", path, "./cmd/rota")
 	build.Dir = root
 	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as releases are built
-	if out, err := build.CombinedOutput(); err != nil {
+	if out, err := peers.Online(build.CombinedOutput); err != nil {
 		return "", fmt.Errorf("go build: %w\n%s", err, out)
 	}
 	return path, nil
 })
 
 func TestMain(m *testing.M) {
+	peers.Offline()
 	peers.InMemory()
 	// Sessions mostly wait, so many run at once, unless the command line sets another number.
 	if err := flag.Set("test.parallel", "8"); err != nil {

@@ -33,6 +33,7 @@ import (
 var binary string
 
 func TestMain(m *testing.M) {
+	peers.Offline()
 	peers.InMemory()
 	// Tests of a cluster wait most of the time. The command line still decides when it says something.
 	if err := flag.Set("test.parallel", "8"); err != nil {

@@ -137,7 +137,8 @@ func imageArchive(program string) ([]byte, error) {
 	}
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "image.tar")
-	if out, err := exec.Command("go", "run", "-C", repository+"/tools", "./image", "-ref", "registry.test/rota:1", "-out", file, runtime.GOARCH+"="+program).CombinedOutput(); err != nil {
+	build := exec.Command("go", "run", "-C", repository+"/tools", "./image", "-ref", "registry.test/rota:1", "-out", file, runtime.GOARCH+"="+program)
+	if out, err := peers.Online(build.CombinedOutput); err != nil {
 		return nil, fmt.Errorf("tools/image: %w\n%s", err, out)
 	}
 	return os.ReadFile(file)

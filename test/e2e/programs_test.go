@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
 // programs has the builds of rota that the tests run.
@@ -32,7 +34,8 @@ func program(dir, variant, script string, args ...string) (string, error) {
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
-	if out, err := exec.Command("sh", append([]string{"-ec", script, path}, args...)...).CombinedOutput(); err != nil {
+	build := exec.Command("sh", append([]string{"-ec", script, path}, args...)...)
+	if out, err := peers.Online(build.CombinedOutput); err != nil {
 		return "", fmt.Errorf("building %s: %w\n%s", path, err, out)
 	}
 	return path, nil

@@ -39,7 +39,7 @@ const tofuToken = "terraform-0123456789abcdef"
 func newTofuDirectory(t *testing.T, c *cluster) *tofuLab {
 	l := &tofuLab{cluster: c, dir: t.TempDir(), program: peers.OpenTofu(t), files: map[*node]string{}}
 	plugins := filepath.Join(l.dir, "plugins")
-	if out, err := exec.Command("../../scripts/provider", plugins).CombinedOutput(); err != nil {
+	if out, err := peers.Online(exec.Command("../../scripts/provider", plugins).CombinedOutput); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	l.save("tofurc", fmt.Sprintf("provider_installation {\n  filesystem_mirror { path = %q }\n}\n", plugins)) // without `direct`, tofu asks no registry

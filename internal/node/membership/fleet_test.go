@@ -25,6 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	peers.Offline()
 	peers.InMemory()
 	os.Exit(m.Run())
 }

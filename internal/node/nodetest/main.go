@@ -50,6 +50,7 @@ var FirstSeed = flag.Uint64("seed", 1, "the first of these seeds")
 
 // Main runs the tests of a package, and exits. open makes a node and does not run it.
 func Main(m *testing.M, open func(Setup) (Program, error)) {
+	peers.Offline()
 	newProgram = open
 	peers.InMemory()
 	files.CreateTemp = createUnlessFull

@@ -277,7 +277,7 @@ func (f *Front) answer(r *http.Request) (*http.Response, error) {
 		return Response(r, 502, "text/html", "<html>Bad Gateway</html>"), nil
 	case FaultRedirect:
 		a := Response(r, 302, "text/plain", "")
-		a.Header.Set("Location", "http://192.0.2.1/")
+		a.Header.Set("Location", "http://127.0.0.1:1/")
 		return a, nil
 	}
 	a := f.serve(r, body)

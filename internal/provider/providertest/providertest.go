@@ -32,6 +32,7 @@ func RunCommand(ctx context.Context, c process.Command) (process.Output, error) 
 
 // Main is the TestMain of a provider. It fails if a test leaves a goroutine behind.
 func Main(m *testing.M) {
+	peers.Offline()
 	// Most tests wait for servers: with one for each processor the machine would idle. What is given to `go test` counts.
 	flag.Set("test.parallel", "6")
 	peers.InMemory()

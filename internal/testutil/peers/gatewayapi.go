@@ -18,7 +18,7 @@ const (
 var gatewayAPIDefinitions = sync.OnceValues(func() (string, error) {
 	cmd := exec.Command("go", "mod", "download", "-json", gatewayAPIModule)
 	cmd.Dir = os.TempDir() // outside of rota's module, whose go.sum must not change
-	out, err := cmd.Output()
+	out, err := Online(cmd.Output)
 	var module struct{ Dir, Sum string }
 	if err == nil {
 		err = json.Unmarshal(out, &module)

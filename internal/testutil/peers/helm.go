@@ -30,7 +30,7 @@ var helm = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	if !testhelp.FullRun() {
-		if path, err := exec.Command(filepath.Join(root, "scripts/helm")).Output(); err == nil {
+		if path, err := Online(exec.Command(filepath.Join(root, "scripts/helm")).Output); err == nil {
 			return strings.TrimSpace(string(path)), nil
 		}
 	}
@@ -56,7 +56,7 @@ func buildHelm(root string) (string, error) {
 	path := filepath.Join(cache, "rota-tests", "helm")
 	cmd := exec.Command("go", "build", "-modfile=tools/helm.mod", "-ldflags=-s -w", "-o", path, "helm.sh/helm/v3/cmd/helm")
 	cmd.Dir = root
-	if out, err := cmd.CombinedOutput(); err != nil {
+	if out, err := Online(cmd.CombinedOutput); err != nil {
 		return "", fmt.Errorf("building helm: %w\n%s", err, out)
 	}
 	return path, nil

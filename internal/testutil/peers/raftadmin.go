@@ -30,7 +30,7 @@ var raftadmin = sync.OnceValues(func() (string, error) {
 	var complaints strings.Builder
 	build := exec.Command(filepath.Join(root, "scripts/tool"), "-n", "raftadmin")
 	build.Stderr = &complaints
-	path, err := build.Output()
+	path, err := Online(build.Output)
 	if err != nil {
 		return "", fmt.Errorf("building raftadmin: %w\n%s", err, &complaints)
 	}

@@ -39,6 +39,7 @@ func StartResolver(t testing.TB, kind Resolver, zone, host string, port int) str
 		text = fmt.Sprintf(`options {
 	directory %[1]q; pid-file none; session-keyfile "session.key"; managed-keys-directory %[1]q;
 	listen-on port %[2]d { 127.0.0.1; }; listen-on-v6 { none; }; dnssec-validation no; recursion yes;
+	blackhole { !127.0.0.0/8; any; };
 };
 controls {};
 zone %[3]q { type forward; forward only; forwarders { %[4]s port %[5]d; }; };
@@ -71,6 +72,7 @@ remote-control:
 		text = fmt.Sprintf(`net.listen('127.0.0.1', %d, {kind = 'dns'})
 cache.size = 10 * MB
 trust_anchors.remove('.')
+for _, name in ipairs({'priming', 'detect_time_skew'}) do modules.unload(name) end -- they ask the root servers
 policy.add(policy.suffix(policy.STUB({'%s@%d'}), {todname('%s')}))
 `, own, host, port, zone)
 		run = func() *process {

@@ -13,7 +13,7 @@ func Rota(t testing.TB, root string) string {
 	binary := os.Getenv("ROTA_E2E_BINARY")
 	if binary == "" {
 		binary = filepath.Join(t.TempDir(), "rota")
-		if out, err := exec.Command(filepath.Join(root, "scripts/build"), binary).CombinedOutput(); err != nil {
+		if out, err := Online(exec.Command(filepath.Join(root, "scripts/build"), binary).CombinedOutput); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
 	}

@@ -16,3 +16,9 @@ func OpenNamespace() (Namespace, error) { return Namespace{}, errNoNamespaces }
 
 // Within is never reached on this system, because OpenNamespace fails.
 func (Namespace) Within(func()) { panic(errNoNamespaces) }
+
+// Offline does nothing on this system: the tests stay in the machine's network.
+func Offline() {}
+
+// Online runs a command that may have to download modules.
+func Online(run func() ([]byte, error)) ([]byte, error) { return run() }

@@ -36,6 +36,7 @@ func TestMain(m *testing.M) {
 	case "rota":
 		runRota()
 	default:
+		peers.Offline()
 		os.Exit(m.Run())
 	}
 }

@@ -1,0 +1,14 @@
+//go:build linux
+
+package size
+
+import (
+	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/peers"
+)
+
+func TestMain(m *testing.M) {
+	peers.Offline()
+	m.Run()
+}
