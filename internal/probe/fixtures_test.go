@@ -17,10 +17,12 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 func TestMain(m *testing.M) {
+	peers.Offline()
 	if speaks := os.Getenv(targetProcess); speaks != "" {
 		beTarget(speaks)
 		return
