@@ -77,7 +77,7 @@ func newConfigDiffCommand(ui *console) *cobra.Command {
 			"Each version is read with the includes, targets and certificates of its own folder.",
 		Example: "  git worktree add /tmp/main main\n  rota config diff /tmp/main/rota.yaml rota.yaml",
 	}
-	detailed := c.Flags().Bool("detailed-exitcode", false, "exit with 3 if the values differ, or if includes or targets were not compared")
+	detailed := c.Flags().Bool("detailed-exitcode", false, "exit with 3 if the versions differ")
 	c.RunE = withFormat(c, func(_ *cobra.Command, args []string, f format) error {
 		memory.PreferSpeed()
 		reader := config.VersionReader{Options: build.WithKinds(config.Options{})}

@@ -14,11 +14,13 @@ type Diff struct {
 	Held    bool         `json:"held,omitempty" doc:"Most other changes wait for that restart, too."`
 
 	NotCompared []string `json:"not_compared,omitempty" doc:"Includes, zone files and files with targets that are missing, or of which both versions read the same copy."`
-	Unread      []string `json:"unread,omitempty" doc:"The same for secrets and certificates. They do not count as a difference, because they are usually kept outside git."`
+	MayDiffer   []string `json:"may_differ,omitempty" doc:"Those of them that count as a difference: an include that is missing for only one version, or a copy that cannot be read."`
+	Unread      []string `json:"unread,omitempty" doc:"Secrets and certificates that were not compared. They do not count as a difference, because they are usually kept outside git."`
 }
 
-// IsEqual reports whether the versions are known to have the same values.
-func (d *Diff) IsEqual() bool { return len(d.Changes)+len(d.NotCompared) == 0 }
+// IsEqual reports whether the versions have the same values. A file that both versions lack, or that both read from the
+// same place, is no difference, because the edit cannot have changed it.
+func (d *Diff) IsEqual() bool { return len(d.Changes)+len(d.MayDiffer) == 0 }
 
 // Difference is one change, with all services that it concerns in the same way.
 type Difference struct {

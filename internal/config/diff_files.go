@@ -22,6 +22,12 @@ func (d *Diff) CompareFiles(old, next *Version) error {
 		}
 	}
 	d.NotCompared = slices.Concat(old.missing, next.missing)
+	for _, pattern := range d.NotCompared {
+		isMissingInBoth := slices.Contains(old.missing, pattern) && slices.Contains(next.missing, pattern)
+		if !isMissingInBoth {
+			d.MayDiffer = append(d.MayDiffer, pattern)
+		}
+	}
 	for _, path := range old.Files {
 		if slices.Contains(next.Files, path) {
 			d.NotCompared = append(d.NotCompared, path)
@@ -37,7 +43,8 @@ func (d *Diff) CompareFiles(old, next *Version) error {
 			d.Unread = append(d.Unread, path)
 		}
 	}
-	d.NotCompared = sortedUnion(d.NotCompared, nil)
+	d.MayDiffer = sortedUnion(d.MayDiffer, nil)
+	d.NotCompared = sortedUnion(d.NotCompared, d.MayDiffer)
 	sortChanges(d.Changes)
 	return nil
 }
@@ -55,7 +62,11 @@ func (d *Diff) compareTargets(pattern string, old, next *inFolder) {
 	was, errOld := old.Glob(pattern)
 	now, errNext := next.Glob(pattern)
 	isUnknown := func(err error) bool { return err != nil && !errors.Is(err, fs.ErrNotExist) } // git keeps no empty folder
-	if isUnknown(errOld) || isUnknown(errNext) || len(was)+len(now) == 0 {
+	if isUnknown(errOld) || isUnknown(errNext) {
+		d.MayDiffer = append(d.MayDiffer, pattern)
+		return
+	}
+	if len(was)+len(now) == 0 {
 		d.NotCompared = append(d.NotCompared, pattern)
 		return
 	}
@@ -74,7 +85,7 @@ func (d *Diff) compareTargets(pattern string, old, next *inFolder) {
 		if kind := kinds[path]; kind != kindChanged {
 			d.addFile(kind, path)
 		} else if !d.compareFile(path, old, next) {
-			d.NotCompared = append(d.NotCompared, path)
+			d.MayDiffer = append(d.MayDiffer, path)
 		}
 	}
 }

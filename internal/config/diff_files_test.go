@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/config/source"
 )
 
 // diffOfFolders compares two checkouts, each with a rota.yaml.
@@ -57,6 +60,9 @@ services:
 	withNodeFile := edited(ofCluster)
 	withNodeFile[NodeFile] = "cluster: {election: raft}\nnode: {name: fra1}"
 	withElection := tree{"rota.yaml": text + "cluster: {election: raft}\ninclude: node.yaml"}
+	withInclude := tree{"rota.yaml": text + "include: a.yaml"}
+	tooLarge := strings.Repeat(" ", source.MaxSize+1)
+	const equalWithout = "The effective configuration does not change.\nnot compared: "
 
 	for name, c := range map[string]struct {
 		old, next tree
@@ -74,13 +80,18 @@ services:
 		"key in a URL":        {nil, tree{"tsig.key": "second"}, "changed file tsig.key\n$", false},
 		"targets":             {nil, tree{"targets/a.json": "[{}]"}, "changed file targets/a.json\n$", false},
 		"renamed targets":     {nil, tree{"targets/a.json": absent, "targets/c.json": "[]"}, "removed file targets/a.json\n.*\nadded file targets/c.json\n$", false},
-		"targets outside git": {noTargets, noTargets, `not compared: targets/\*.json\n`, false},
-		"file of a cluster":   {ofCluster, ofCluster, "not compared: node.yaml\n", false},
-		"shared election":     {withElection, withElection, "not compared: node.yaml\n", false},
+		"targets outside git": {noTargets, noTargets, equalWithout + `targets/\*.json\n`, true},
+		"file of a cluster":   {ofCluster, ofCluster, equalWithout + "node.yaml\n", true},
+		"shared election":     {withElection, withElection, equalWithout + "node.yaml\n", true},
 		"deleted include":     {tree{"rota.yaml": text + "include: a.yaml", "a.yaml": "{}"}, tree{"rota.yaml": text + "include: a.yaml"}, noInclude, false},
 		"typo in an include":  {nil, tree{"rota.yaml": text + "include: a.yaml"}, noInclude, false},
-		"node against git":    {withNodeFile, ofCluster, "not compared: node.yaml\n", false},
-		"git against node":    {ofCluster, withNodeFile, "not compared: node.yaml\n", false},
+		"node against git":    {withNodeFile, ofCluster, equalWithout + "node.yaml\n", true},
+		"git against node":    {ofCluster, withNodeFile, equalWithout + "node.yaml\n", true},
+		"include outside git": {withInclude, withInclude, equalWithout + "a.yaml\n", true},
+		"dropped include":     {withInclude, nil, "not compared: a.yaml\n.*\n.* count as a difference.*: a.yaml\n$", false},
+		"dropped node file":   {withElection, tree{"rota.yaml": text + "cluster: {election: raft}"}, "not compared: node.yaml\n", false},
+		"unreadable targets":  {nil, tree{"targets/a.json": tooLarge}, "not compared: targets/a.json\n", false},
+		"edit in a cluster":   {ofCluster, tree{"rota.yaml": ofCluster["rota.yaml"], "token": "second"}, "changed file token\nnot compared", false},
 		"typo in a cluster":   {ofCluster, tree{"rota.yaml": ofCluster["rota.yaml"] + "\nlogg: {}"}, `/new/rota.yaml:\d+:1: unknown key "logg"`, false},
 	} {
 		d, err := diffOfFolders(edited(c.old), edited(c.next))

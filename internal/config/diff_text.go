@@ -38,6 +38,10 @@ func (d *Diff) Text() string {
 		fmt.Fprintf(&b, "not compared: %s\n", humanize.Names(d.NotCompared, maxUncompared))
 		b.WriteString("  These files are missing, or both versions read the same copy, so an edit there is not shown.\n")
 	}
+	if len(d.MayDiffer) > 0 {
+		fmt.Fprintf(&b, "  These files count as a difference, because one version lacks them or they cannot be read: %s\n",
+			humanize.Names(d.MayDiffer, maxUncompared))
+	}
 	if slices.ContainsFunc(d.NotCompared, filepath.IsAbs) {
 		b.WriteString("  Write paths relative to the configuration file, and keep each version in its own folder.\n")
 	}
