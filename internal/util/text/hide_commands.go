@@ -1,6 +1,7 @@
 package text
 
 import (
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,7 +28,11 @@ var systemPath = regexp.MustCompile(`^/(?:bin|etc|home|lib|opt|run|sbin|srv|usr|
 // SecretsInCommand returns the texts to search for in the output of a command: its arguments, and the values of
 // arguments such as --password=VALUE and -pVALUE. An argument is split at {}, because the program gets an address there.
 func SecretsInCommand(argv []string) (secrets []string) {
-	for _, argument := range argv[min(1, len(argv)):] {
+	program := programPosition(argv)
+	for i, argument := range argv {
+		if i == 0 || i == program {
+			continue
+		}
 		var parts []string
 		for part := range strings.SplitSeq(argument, "{}") {
 			parts = append(parts, part)
@@ -44,6 +49,27 @@ func SecretsInCommand(argv []string) (secrets []string) {
 		secrets = append(secrets, parts...)
 	}
 	return secrets
+}
+
+// programPosition returns which word of a command names the program. After env and its assignments, that is the next
+// word. Otherwise it is the first word, also if env has an option, because an option may take the next word as its value.
+func programPosition(argv []string) int {
+	if len(argv) == 0 || path.Base(argv[0]) != "env" {
+		return 0
+	}
+	for i := 1; i < len(argv); i++ {
+		isOption := strings.HasPrefix(argv[i], "-")
+		switch {
+		case isOption:
+			return 0
+		case strings.Contains(argv[i], "="):
+			continue
+		case strings.ContainsAny(argv[i], " \t\n"): // a whole command by mistake, with its arguments
+			return 0
+		}
+		return i
+	}
+	return 0
 }
 
 // HideArgumentsIn returns the output of a command without the arguments that it repeats.

@@ -2,6 +2,7 @@ package text
 
 import (
 	"cmp"
+	"strings"
 	"testing"
 )
 
@@ -72,6 +73,24 @@ func TestPathsStayInTheOutputOfACommand(t *testing.T) {
 		want := cmp.Or(c.want, c.output)
 		if got := HideArgumentsIn(c.output, []string{"/bin/sh", c.argument}); got != want {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestProgramAfterEnvStaysInTheOutput(t *testing.T) {
+	const output = "check_db: sesame and orchid"
+	for command, want := range map[string]string{
+		"env|check_db|sesame|orchid":               "check_db: *** and ***",
+		"/usr/bin/env|A=sesame|B=|check_db|orchid": "check_db: *** and ***",
+		"env|A=sesame|check_db|-p|orchid|check_db": "***: *** and ***", // an argument has the same text
+		"env|-u|sesame|check_db|orchid":            "***: *** and ***",
+		"env|A=sesame|--|check_db|orchid":          "***: *** and ***",
+		"env|check_db: sesame and orchid":          "***",
+		"env|A=sesame|B=orchid":                    "check_db: *** and ***",
+		"/usr/bin/printenv|check_db|sesame|orchid": "***: *** and ***",
+	} {
+		if got := HideArgumentsIn(output, strings.Split(command, "|")); got != want {
+			t.Errorf("%s: got %s, want %s", command, got, want)
 		}
 	}
 }
