@@ -23,6 +23,8 @@ import (
 
 // judge refuses what a check says against itself, and warns of what is probably not meant. at names it in messages.
 func (s *scope) judge(at *syntax.Node, c rota.Check, from []*syntax.Node) {
+	rememberVariables(&c, at)
+	rememberVariables(&c, from...)
 	b := s.b
 	where := func(key string) syntax.Place { return first(from, key).PlaceOr(at.At) }
 	if c.Method == "HEAD" && (c.Body != "" || c.BodyNot != "" || len(c.JSON) > 0) {
@@ -243,7 +245,21 @@ var told = regexp.MustCompile(`([\w-]+)["']?\s*[:=]\s*["']?[^\s"',;&}]|(?i:\b(au
 
 // tells reports whether data, or what is sent to a server, looks as if it had a secret in it.
 func tells(s string) bool {
-	return text.HideHeader("", s) != s || slices.ContainsFunc(told.FindAllStringSubmatch(s, -1), func(m []string) bool { return m[2] != "" || text.SecretName(m[1]) })
+	return text.HeaderLooksSecret("", s) || slices.ContainsFunc(told.FindAllStringSubmatch(s, -1), func(m []string) bool { return m[2] != "" || text.SecretName(m[1]) })
+}
+
+// rememberVariables keeps the values of secret variables out of all output of this process. written are nodes from which
+// the check was read.
+func rememberVariables(c *rota.Check, written ...*syntax.Node) {
+	for _, top := range written {
+		top.Walk(func(n *syntax.Node) {
+			for _, variable := range n.SecretVariables {
+				for _, t := range c.Texts() {
+					text.RememberVariable(variable.Value.Reveal(), *t)
+				}
+			}
+		})
+	}
 }
 
 // plain warns of secrets that stand in the check itself, and keeps them out of what is shown of the configuration.
@@ -258,8 +274,8 @@ func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 		case isHidden:
 			s.Fail(n.At, "", "check %q: %s %v", c.ShownName(), name, errHidden)
 			return
-		case n.SecretVariable != "":
-			why = "holds the variable " + n.SecretVariable + ", so that its value is stored in the state of every node and in backups"
+		case len(n.SecretVariables) > 0:
+			why = "holds the variable " + n.SecretVariables[0].Name + ", so that its value is stored in the state of every node and in backups"
 		case secret:
 			why = "looks like a secret, and is stored in the state of every node and in backups"
 		default:
@@ -270,10 +286,10 @@ func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 	looks := c
 	looks.Data, looks.Send, looks.SendHex = "", "", ""
 	looks.Command = nil // arguments are hidden by their place, because ordinary words among them would vanish from all messages
-	for _, secret := range looks.Secrets() {
+	for _, secret := range looks.EvidentSecrets() {
 		s.HideSecret(secret)
 	}
-	warn(first(from, "path"), "its path", c.Path, text.HidePath(c.Path) != c.Path, strings.Contains(c.Path, hidden))
+	warn(first(from, "path"), "its path", c.Path, len(text.SecretsInPath(c.Path)) > 0, strings.Contains(c.Path, hidden))
 	for key, text := range map[string]string{"data": c.Data, "send": c.Send, "send_hex": c.SendHex} {
 		if tells(text) {
 			s.HideSecret(text)
@@ -282,7 +298,7 @@ func (s *scope) plain(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 	}
 	fields := first(from, "header")
 	for _, h := range c.Header {
-		warn(fields.Get(h.Name), "header "+h.Name, h.Value, text.HideHeader(h.Name, h.Value) != h.Value, strings.Contains(h.Value, hidden))
+		warn(fields.Get(h.Name), "header "+h.Name, h.Value, text.HeaderLooksSecret(h.Name, h.Value), strings.Contains(h.Value, hidden))
 	}
 }
 

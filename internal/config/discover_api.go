@@ -248,7 +248,7 @@ func (c *Config) isPrivate(check *rota.Check) bool {
 			return true
 		}
 	}
-	return check.SendsFrom() || len(check.Secrets()) > 0 || slices.Contains(c.varied, text.NewSecret(check.Path, ""))
+	return check.SendsFrom() || len(check.EvidentSecrets()) > 0 || slices.Contains(c.varied, text.NewSecret(check.Path, ""))
 }
 
 // withoutWithdrawn returns a service that cannot be built again, without the private checks that the file no longer offers. Their replacement never has a

@@ -11,6 +11,8 @@ import (
 	"time"
 	"unicode"
 
+	"go.yaml.in/yaml/v4"
+
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
@@ -215,7 +217,7 @@ func (k *receiverKeys) URL(to *Secret, doc string) {
 		if to.Source() != "" {
 			m.set("url", *to)
 		} else {
-			m.set("url", markSecret(valueNode(shownURL(to.Reveal())), *to))
+			m.set("url", hiddenURLNode(*to))
 		}
 	})
 }
@@ -243,6 +245,16 @@ func readWebhookURL(in *input, n *syntax.Node) Secret {
 		}
 	}
 	return s
+}
+
+// hiddenURLNode writes a URL without what may be a token. A comparison still notices another token.
+func hiddenURLNode(u Secret) *yaml.Node { return markSecret(valueNode(shownURL(u.Reveal())), u) }
+
+// webhookURL is the URL of a publisher that may have a token in its path.
+func webhookURL() scalar {
+	u := webURL
+	u.secret, u.parse = true, webhookTarget
+	return u
 }
 
 // shownURL returns a URL without what may be a token.

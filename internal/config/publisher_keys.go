@@ -401,25 +401,37 @@ func showing[T any](key string, value *T) func(*mapping) {
 
 // API has the keys url, proxy and insecure.
 func (k *declaredKeys) API(url *string, proxy *Secret) {
-	k.api(url, proxy, *url, false)
+	k.api(url, proxy, *url)
 	k.insecure(url)
 }
 
 // RegionalAPI is an API whose URL follows from the region when it is not given.
 func (k *declaredKeys) RegionalAPI(url *string, proxy *Secret) {
-	k.api(url, proxy, "that of the region", false)
+	k.api(url, proxy, "that of the region")
 	k.insecure(url)
 }
 
-// EncryptedAPI has the keys url and proxy.
-func (k *declaredKeys) EncryptedAPI(url *string, proxy *Secret) { k.api(url, proxy, *url, true) }
+// Webhook has the keys url and proxy. The path of the URL may be a token, so it is hidden like that of a receiver.
+func (k *declaredKeys) Webhook(url *string, proxy *Secret) {
+	f := field{key: "url", doc: docOfRequiredURL, must: true, shape: webhookURL()}
+	k.add(f, func(*syntax.Node) { *url = k.r.url(*url, true) }, func(m *mapping) {
+		m.set("url", hiddenURLNode(text.NewSecret(*url, "")))
+	})
+	k.proxy(proxy)
+}
 
-func (k *declaredKeys) api(url *string, proxy *Secret, byDefault string, encrypted bool) {
+const docOfRequiredURL = "Where it listens."
+
+func (k *declaredKeys) api(url *string, proxy *Secret, byDefault string) {
 	f := field{key: "url", doc: "Of the API. Default: " + byDefault + ".", shape: webURL}
 	if byDefault == "" {
-		f.doc, f.must = "Where it listens.", true
+		f.doc, f.must = docOfRequiredURL, true
 	}
-	k.add(f, func(*syntax.Node) { *url = k.r.url(*url, encrypted) }, showing("url", url))
+	k.add(f, func(*syntax.Node) { *url = k.r.url(*url, false) }, showing("url", url))
+	k.proxy(proxy)
+}
+
+func (k *declaredKeys) proxy(proxy *Secret) {
 	k.add(proxyField(), func(*syntax.Node) { *proxy = k.r.proxy() }, func(m *mapping) {
 		if u, err := neturl.Parse(proxy.Reveal()); proxy.Source() == "" && err == nil && u.User == nil {
 			showing("proxy", new(proxy.Reveal()))(m)

@@ -186,10 +186,10 @@ publish:
   r53: {type: route53, role: "arn:aws:iam::123456789012:role/path/rota", region: eusc-de-east-1, wait: none, profile: dns}
   keyed: {type: route53, access_key: {file: t}, secret_key: {file: t}, zone_id: Z0123456789, private: true}
   desec: {type: desec, token: {file: t}}
-  hook: {type: webhook, url: "https://hooks.example.org/dns/$${y}", secret: {file: base}, signed: true, timeout: 20s}
+  hook: {type: webhook, url: "https://hooks.example.org", secret: {file: base}, signed: true, timeout: 20s}
   script: {type: exec, command: [/usr/local/lib/rota/update, "-v", "$${x}"], timeout: 1m}
   simple: {type: exec, command: [update], mode: simple, servers: [192.0.2.53]}
-  edns: {type: external-dns-webhook, url: "http://[::1]:8888"}
+  edns: {type: external-dns-webhook, url: "http://[::1]:8888/$${y}"}
   file: {type: zonefile, path: lb.zone, zone: example.org, reload: [nsd-control, reload, example.org], timeout: 5s}
   mock: {type: mock, zones: zones.yaml}
   mocked: {type: mockjson, zones: zones.yaml, state: state.json}

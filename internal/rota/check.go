@@ -205,23 +205,48 @@ func (c *Check) ShownName() string { return text.HideCheckName(c.Name) }
 
 // Shown returns the check with its secrets hidden.
 func (c Check) Shown() Check {
+	c.Header, c.ExpectHeader, c.JSON = slices.Clone(c.Header), slices.Clone(c.ExpectHeader), slices.Clone(c.JSON)
+	for _, t := range c.Texts() {
+		*t = text.HideVariables(*t)
+	}
 	c.Name, c.Path, c.Command = c.ShownName(), text.HidePath(c.Path), text.HideCommand(c.Command)
 	for _, sent := range []*string{&c.Data, &c.Send, &c.SendHex} {
 		if *sent != "" {
 			*sent = text.Hidden
 		}
 	}
-	var fields []Header
-	for _, h := range c.Header {
-		h.Value = text.HideHeader(h.Name, h.Value)
-		fields = append(fields, h)
+	for i, h := range c.Header {
+		c.Header[i].Value = text.HideHeader(h.Name, h.Value)
 	}
-	c.Header = fields
 	return c
+}
+
+// Texts returns the places of the free texts that the check sends or expects, and that Shown does not hide as a whole.
+// A variable with the name of a secret is hidden in them.
+func (c *Check) Texts() []*string {
+	texts := []*string{&c.Path, &c.Body, &c.BodyNot, &c.Greeting, &c.Expect}
+	for _, fields := range [][]Header{c.Header, c.ExpectHeader} {
+		for i := range fields {
+			texts = append(texts, &fields[i].Value)
+		}
+	}
+	for i := range c.JSON {
+		texts = append(texts, &c.JSON[i].Want)
+	}
+	return texts
 }
 
 // Secrets lists the secrets that Shown hides, to find them in an endpoint's answers.
 func (c *Check) Secrets() []string {
+	out := c.EvidentSecrets()
+	for _, t := range c.Texts() {
+		out = append(out, text.VariablesIn(*t)...)
+	}
+	return out
+}
+
+// EvidentSecrets is Secrets without the values of variables, which not every process knows. Use it for decisions.
+func (c *Check) EvidentSecrets() []string {
 	var out []string
 	for _, sent := range []string{c.Data, c.Send, c.SendHex} {
 		if sent = strings.TrimSpace(sent); sent != "" {
@@ -231,7 +256,7 @@ func (c *Check) Secrets() []string {
 	out = append(out, text.SecretsInPath(c.Path)...)
 	out = append(out, text.SecretsInCommand(c.Command)...)
 	for _, h := range c.Header {
-		if text.HideHeader(h.Name, h.Value) != h.Value {
+		if text.HeaderLooksSecret(h.Name, h.Value) {
 			out = append(out, h.Value)
 		}
 	}

@@ -38,7 +38,7 @@ publish:
   file: {type: zonefile, path: DIR/zone, reload: [PLUGIN, /, HUSH]}
   bind: {type: nsupdate, command: [PLUGIN, /, HUSH], servers: "REFUSER", key: k}
   knot: {type: knsupdate, command: [PLUGIN, /, HUSH], servers: "REFUSER", key: k}
-  hook: {type: webhook, url: "http://REFUSER", secret: HUSH, zones: [other.test], proof: off}
+  hook: {type: webhook, url: "http://REFUSER/HUSH", secret: HUSH, zones: [other.test], proof: off}
   pdns: {type: powerdns, url: "http://REFUSER", token: HUSH, zones: [other.test], proof: off}
   autodns: {type: autodns, user: me, password: HUSH, context: 4, PROXY}
   azure: {type: azure, subscription: a, resource_group: b, tenant: c, client_id: d, client_secret: HUSH, PROXY}

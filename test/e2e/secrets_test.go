@@ -33,6 +33,9 @@ const (
 	placedSecret = "orchid"
 )
 
+// variableSecret is the value of ${HEALTH_TOKEN}. Only the name of the variable says that it is secret.
+const variableSecret = "marigold"
+
 // echoHTTP starts an HTTP server that repeats each request in the header and the body of its answer, and stores it. Requests below /down get
 // an error.
 func echoHTTP(t *testing.T) (port int, heard func() string) {
@@ -131,9 +134,11 @@ services:
       - {type: agent-check, port: LINE, send: {file: DIR/login}}
   down.lb.test:
     endpoints: [127.0.0.1, 127.0.0.2]
-    checks: ["http://{}:WEB/down?key=RANDOM", {type: http, port: WEB, path: /down/2, follow: same, header: {Cookie: {file: DIR/key}}}]
+    checks:
+      - "http://{}:WEB/down?key=RANDOM&code=${HEALTH_TOKEN}"
+      - {type: http, port: WEB, path: "/down/${HEALTH_TOKEN}", follow: same, header: {Cookie: {file: DIR/key}, X-Other: "${HEALTH_TOKEN}"}}
 `))
-	n.env = []string{"SENT_VARIABLE=" + plainSecret}
+	n.env = []string{"SENT_VARIABLE=" + plainSecret, "HEALTH_TOKEN=" + variableSecret}
 	n.start()
 	eventually(t, "every check has an outcome", func() bool {
 		var l struct {
@@ -150,6 +155,7 @@ services:
 	})
 	for _, want := range []string{
 		"/named?a=1&token=" + plainSecret + "&b=" + randomSecret + " ", "/hooks/" + randomSecret + "/x " + plainSecret + randomSecret + " " + plainSecret + "\n",
+		"/down/" + variableSecret + " " + variableSecret,
 		"/placed?token=" + placedSecret + "1 ", "/ " + placedSecret + "2" + placedSecret + `2 {"password": "` + placedSecret + "3\"}\n",
 	} {
 		if !strings.Contains(asked(), want) {
@@ -172,7 +178,7 @@ services:
 			}
 		}
 	}
-	all := []string{plainSecret, randomSecret, placedSecret}
+	all := []string{plainSecret, randomSecret, placedSecret, variableSecret}
 	for where, body := range everyAnswer(t, n, fmt.Sprintf("http://127.0.0.1:%d", api)) {
 		if strings.Contains(where, "cluster/snapshot") { // a backup contains the configuration
 			look(where, body, placedSecret)

@@ -1,6 +1,10 @@
 package syntax
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/rota-dns/rota/internal/util/text"
+)
 
 // Kind is what kind of value a node is.
 type Kind uint8
@@ -19,17 +23,24 @@ func (k Kind) String() string {
 
 // Node is a value of the configuration with its place. Trees are built once and then only read, but for Bad.
 type Node struct {
-	At             Place
-	Text           string  // of a scalar, as written, variables replaced
-	Items          []*Node // of a list
-	Entries        []Entry // of a map, in order
-	Kind           Kind
-	Quoted         bool   // a scalar in quotes or a block
-	Block          bool   // a literal block: its text starts on the next line
-	Bad            bool   // a problem was noted for it or for something it is made of
-	HasVariable    bool   // a variable is part of it
-	SecretVariable string // one whose name says that it is secret; empty: none
-	WholeVariable  string // the one that is all of it; empty: none
+	At            Place
+	Text          string  // of a scalar, as written, variables replaced
+	Items         []*Node // of a list
+	Entries       []Entry // of a map, in order
+	Kind          Kind
+	Quoted        bool   // a scalar in quotes or a block
+	Block         bool   // a literal block: its text starts on the next line
+	Bad           bool   // a problem was noted for it or for something it is made of
+	HasVariable   bool   // a variable is part of it
+	WholeVariable string // the one that is all of it; empty: none
+
+	SecretVariables []Variable // those whose names say that they are secret
+}
+
+// Variable is a variable of the environment that was replaced in a scalar.
+type Variable struct {
+	Name  string
+	Value text.Secret
 }
 
 // Entry is one key of a map and its value.

@@ -59,7 +59,7 @@ func (p *Parser) substitute(n *Node) {
 			n.Bad = true
 		}
 		if n.HasVariable = true; text.SecretName(name) {
-			n.SecretVariable = name
+			n.SecretVariables = append(n.SecretVariables, Variable{name, text.NewSecret(value, "")})
 			p.in.HideSecret(value)
 		}
 		b.WriteString(value)

@@ -412,3 +412,20 @@ func TestConformance(t *testing.T) {
 		t.Run(name, func(t *testing.T) { providertest.StoreConformance(t, open) })
 	}
 }
+
+// The path of the URL may be a token, and the error page of a web server often repeats it.
+func TestWebhookHidesItsPath(t *testing.T) {
+	const token = "tulip-orchid-daisy"
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		http.Error(w, "Cannot POST "+req.URL.Path+": no dns hook "+token, http.StatusNotFound)
+	}))
+	defer server.Close()
+	b, err := NewWebhook(WebhookOptions{URL: server.URL + "/dns/" + token, Secret: providertest.Secret(webhookSecret)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = b.Read(t.Context(), "example.test.", []rota.Key{{Name: "www.example.test.", Type: rota.TypeA}})
+	if want := "Cannot POST ***: no dns hook ***"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}

@@ -45,7 +45,7 @@ type WebhookOptions struct {
 
 // Keys names the keys of the configuration.
 func (o *WebhookOptions) Keys(k settings.PublisherKeys) {
-	k.EncryptedAPI(&o.URL, &o.Proxy)
+	k.Webhook(&o.URL, &o.Proxy)
 	k.Secret(&o.Secret, "secret", settings.Required, fmt.Sprintf("Signs what is sent; at least %d bytes.", minWebhookSecret))
 	k.Bool(&o.Signed, "signed", "Replies without a signature are not believed.")
 	k.Timeout(&o.Timeout)
@@ -89,12 +89,31 @@ func NewWebhook(o WebhookOptions) (provider.Backend, error) {
 	}
 	h := &webhook{url: strings.TrimSuffix(o.URL, "/"), secret: []byte(secret), signed: o.Signed}
 	h.rest, err = rest.NewClient(rest.Options{
-		BaseURL: o.URL, Secrets: []string{secret}, Timeout: o.Timeout, Transport: o.Client, Proxy: o.Proxy, Verify: h.believe, Explain: h.explain,
+		BaseURL: o.URL, Secrets: append(secretsInPath(u), secret),
+		Timeout: o.Timeout, Transport: o.Client, Proxy: o.Proxy, Verify: h.believe, Explain: h.explain,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("webhook: %w", err)
 	}
 	return rest.NewBackend(&script{publisher: o.Name, fixed: o.Zones, ask: h.ask}, 0), nil
+}
+
+// minTokenInPath is the length from which one segment of a path is taken for a token. Shorter ones are ordinary words.
+const minTokenInPath = 16
+
+// secretsInPath returns the texts to hide if an answer repeats the path of a URL, as pages with the status 404 do.
+func secretsInPath(u *url.URL) (secrets []string) {
+	for _, path := range []string{u.EscapedPath(), u.Path} {
+		if path = strings.TrimSuffix(path, "/"); len(path) >= text.MinSecret {
+			secrets = append(secrets, path)
+		}
+	}
+	for segment := range strings.SplitSeq(u.Path, "/") {
+		if len(segment) >= minTokenInPath {
+			secrets = append(secrets, segment)
+		}
+	}
+	return secrets
 }
 
 type webhook struct {

@@ -16,8 +16,9 @@ type Keys interface {
 	API(url *string, proxy *text.Secret)
 	// RegionalAPI is like API, but without url the region decides it.
 	RegionalAPI(url *string, proxy *text.Secret)
-	// EncryptedAPI is like API, but url is required and must be encrypted, except on this machine. There is no key insecure.
-	EncryptedAPI(url *string, proxy *text.Secret)
+	// Webhook is like API, but url is required and must be encrypted, except on this machine. Its path is never shown.
+	// There is no key insecure.
+	Webhook(url *string, proxy *text.Secret)
 
 	// Token declares the required key token, which is sent in an HTTP header.
 	Token(to *text.Secret)

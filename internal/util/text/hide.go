@@ -95,10 +95,11 @@ func isUUID(s string) bool {
 	return true
 }
 
-// HidePath returns the path and query of a URL with its secrets hidden: parameters with the name of a secret, and what looks like a token.
-func HidePath(path string) string { return eachPiece(path, hidePiece) }
+// HidePath returns the path and query of a URL with its secrets hidden: the values of secret variables, parameters with
+// the name of a secret, and what looks like a token.
+func HidePath(path string) string { return eachPiece(HideVariables(path), hidePiece) }
 
-// SecretsInPath returns the values that HidePath hides, unescaped.
+// SecretsInPath returns the values that HidePath hides because of their name or their look, unescaped.
 func SecretsInPath(path string) (out []string) {
 	eachPiece(path, func(piece string) string {
 		if hidePiece(piece) != piece {
@@ -181,7 +182,12 @@ func unescaped(s string) string {
 }
 
 // HideHeader returns the value of a header field with its secrets hidden.
-func HideHeader(name, value string) string {
+func HideHeader(name, value string) string { return hideHeaderByLook(name, HideVariables(value)) }
+
+// HeaderLooksSecret reports whether HideHeader hides a value because of its name or its look.
+func HeaderLooksSecret(name, value string) bool { return hideHeaderByLook(name, value) != value }
+
+func hideHeaderByLook(name, value string) string {
 	if value != "" && SecretName(name) {
 		return Hidden
 	}
@@ -237,8 +243,9 @@ func hideURL(text string) (shown string, size int) {
 			end = blank(text, max(end, from))
 		}
 	}
-	url := strings.TrimRight(text[from:end], ".,:;!)]}'\"<>`") // punctuation of the sentence
-	return shown + HidePath(url) + text[from+len(url):end], end
+	rest := HideVariables(text[from:end])            // first, because a value may end like a sentence
+	url := strings.TrimRight(rest, ".,:;!)]}'\"<>`") // punctuation of the sentence
+	return shown + HidePath(url) + rest[len(url):], end
 }
 
 // quotedPrefix returns the value of the quoted text at the start of s, and its size in s. That is 0 unless it is quoted as in an id.
@@ -295,6 +302,13 @@ func hideFields(text string) (shown string, size int) {
 			if name, field, ok := strings.Cut(value, ": "); ok {
 				value = name + ": " + HideHeader(name, field)
 			}
+		case "expect_header", "json":
+			if name, wanted, ok := strings.Cut(value, " "); ok {
+				value = name + " " + HideVariables(wanted)
+			}
+			value = Hide(value)
+		case "body", "body_not", "greeting", "expect":
+			value = Hide(HideVariables(value))
 		default:
 			value = Hide(value)
 		}
