@@ -211,6 +211,9 @@ func violation(f file, imp string) string {
 		}
 	}
 	dir, ours := strings.CutPrefix(imp, module+"/")
+	if f.name == secretVariablesFile && imp == "sync" {
+		return ""
+	}
 	if within(f.dir, pure) && !f.test && pureImports[imp] == "" && !(ours && within(dir, pure)) {
 		return f.dir + " only computes; it imports only such packages, and " + strings.Join(slices.Sorted(maps.Keys(pureImports)), ", ")
 	}
@@ -222,6 +225,30 @@ func violation(f file, imp string) string {
 		return few.reason
 	}
 	return ""
+}
+
+// secretVariablesFile is the only file of the pure packages that remembers something: which values to hide in output.
+const secretVariablesFile = "internal/util/text/hide_variables.go"
+
+// Nodes may know different secret variables, so a hidden text in the state or in a decision would make them disagree.
+func TestDecisionsHideNoText(t *testing.T) {
+	forOutput := []string{"internal/rota/explain", "internal/rota/readiness", "internal/rota/reportwire"}
+	hiding := []string{
+		"Hide", "HideCheckName", "HideHeader", "HidePath", "HideVariables", "VariablesIn",
+		"Question", "Secrets", "Shown", "ShownName",
+	}
+	files, fset := source(t)
+	for _, f := range files {
+		if f.test || !strings.HasPrefix(f.dir, "internal/rota/") || within(f.dir, forOutput) {
+			continue
+		}
+		ast.Inspect(f.ast, func(n ast.Node) bool {
+			if used, ok := n.(*ast.SelectorExpr); ok && slices.Contains(hiding, used.Sel.Name) {
+				t.Errorf("%s: %s may differ between nodes, so use it only for output", fset.Position(n.Pos()), used.Sel.Name)
+			}
+			return true
+		})
+	}
 }
 
 func TestPurePackagesHaveNoClock(t *testing.T) {

@@ -84,6 +84,7 @@ func TestProgramAfterEnvStaysInTheOutput(t *testing.T) {
 		"/usr/bin/env|A=sesame|B=|check_db|orchid": "check_db: *** and ***",
 		"env|A=sesame|check_db|-p|orchid|check_db": "***: *** and ***", // an argument has the same text
 		"env|-u|sesame|check_db|orchid":            "***: *** and ***",
+		"env|--unset=sesame|check_db|orchid":       "***: *** and ***",
 		"env|A=sesame|--|check_db|orchid":          "***: *** and ***",
 		"env|check_db: sesame and orchid":          "***",
 		"env|A=sesame|B=orchid":                    "check_db: *** and ***",
