@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -54,7 +55,8 @@ type encodedTargets struct {
 	targets         []rota.Target
 	fingerprint     string
 	lazyFingerprint string
-	json            []byte // the targets in JSON
+	json            []byte   // the targets in JSON
+	variables       []string // see targetsResponse.Variables
 }
 
 // NewServer returns a Server. Missing options are an error.
@@ -133,8 +135,21 @@ func (s *Server) currentTargets() *encodedTargets {
 		return nil
 	}
 	t := &encodedTargets{targets: ts, fingerprint: reportwire.TableOf(ts).Fingerprint().String(), lazyFingerprint: lazyFingerprint(ts), json: whole}
+	t.variables = secretVariablesIn(ts)
 	s.table.Store(t)
 	return t
+}
+
+// secretVariablesIn returns the values of secret variables that the targets contain. Agents must not learn other
+// values, such as a token that was replaced.
+func secretVariablesIn(targets []rota.Target) (values []string) {
+	for _, target := range targets {
+		for _, checkText := range target.Check.Texts() {
+			values = append(values, text.VariablesIn(*checkText)...)
+		}
+	}
+	slices.Sort(values)
+	return slices.Compact(values)
 }
 
 // lazyFingerprint returns the fingerprint of what targets have besides their ids: Lazy, OwnProbes and Measures. It is
@@ -197,7 +212,7 @@ func (s *Server) targets(w http.ResponseWriter, r *http.Request, name string) *R
 		nodes := s.o.Nodes()
 		head, err := json.Marshal(targetsResponse{
 			Fingerprint: t.fingerprint, LazyFingerprint: t.lazyFingerprint, Leader: lead, TrustVersion: nodeTrust, ReportFormat: reportwire.Compact,
-			Nodes: nodes[:min(len(nodes), maxNodes)],
+			Nodes: nodes[:min(len(nodes), maxNodes)], Variables: t.variables,
 		})
 		if err != nil {
 			return refuse(http.StatusInternalServerError, "%v", err)

@@ -32,6 +32,10 @@ type targetsResponse struct {
 	ReportFormat    reportwire.Format `json:"report_format,omitempty"` // without it, an agent of a33e1a64 sends no compact reports
 	Nodes           []string          `json:"nodes,omitempty"`
 	Targets         []rota.Target     `json:"targets,omitempty"`
+
+	// Variables has the parts of the targets that came from variables with a secret's name, so that the agent's log
+	// hides them too.
+	Variables []string `json:"variables,omitempty"`
 }
 
 // HTTPUpstream is the Upstream for a node.
@@ -91,6 +95,9 @@ func (u *HTTPUpstream) Targets(ctx context.Context, known TargetList) (TargetLis
 	}
 	if b.TrustVersion != "" && u.TrustVersion != nil && b.TrustVersion != u.TrustVersion() {
 		u.UpdateTrust(ctx, u.Base)
+	}
+	for _, value := range b.Variables {
+		text.RememberVariable(value, value)
 	}
 	t := TargetList{Fingerprint: b.Fingerprint, LazyFingerprint: b.LazyFingerprint, Leader: b.Leader}
 	if b.Fingerprint == known.Fingerprint && b.Targets == nil {

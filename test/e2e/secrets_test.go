@@ -303,3 +303,21 @@ func readStream(stream io.Reader, line string, end func()) ([]byte, error) {
 	}
 	return all.Bytes(), fmt.Errorf("the stream has no line %q: %v", line, lines.Err())
 }
+
+// An agent has no configuration, so its node must tell it which parts of a target are secret.
+func TestAgentHidesSecretVariables(t *testing.T) {
+	testhelp.Parallel(t)
+	const secret = "marigold"
+	_, endpoints := startHealthEndpoints(t, 1)
+	config := agentsConfig(12*time.Second, "ams1", endpoints)
+	config = strings.Replace(config, "/healthz", `"/healthz?code=${HEALTH_TOKEN}"`, 1)
+	node := instances(t, config, "home")[0]
+	node.env = append(node.env, "SITE=home", "HEALTH_TOKEN="+secret)
+	node.flags = []string{"--bootstrap"}
+	node.up()
+	agent := newAgent(t, node, "ams1", "ams")
+	eventually(t, "the agent logs its vote", func() bool { return strings.Contains(agent.log.String(), "vote changed") })
+	if log := agent.log.String(); strings.Contains(log, secret) || !strings.Contains(log, "/healthz?code=***") {
+		t.Errorf("the agent's log must hide only the variable:\n%s", log)
+	}
+}

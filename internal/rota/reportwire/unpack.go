@@ -241,7 +241,7 @@ func (p *packed) readReasons() ([]reasonText, error) {
 		default:
 			return nil, fmt.Errorf("%w: reason %d has no cause", ErrReport, len(reasons))
 		}
-		w.reason = text.HideVariables(w.reason) // an agent has no configuration, so it cannot hide them itself
+		w.reason = text.HideVariables(w.reason) // the vantage may not know the variables of this node
 		reasons = append(reasons, w)
 	}
 	return reasons, nil
