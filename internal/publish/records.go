@@ -261,6 +261,9 @@ func (d desire) keysToRead() []rota.Key {
 			if key, err := d.registry.key(k); err == nil {
 				out = append(out, key)
 			}
+			if starred, ok := d.registry.keyWithStar(k); ok {
+				out = append(out, starred)
+			}
 		}
 	}
 	// If rota wants no record for a name, keepLastRecords has to know whether it has addresses that rota leaves as they are.

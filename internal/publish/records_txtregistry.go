@@ -85,6 +85,17 @@ func (g registry) key(k rota.Key) (rota.Key, error) {
 	return rota.Key{Name: n, Type: rota.TypeTXT}, err
 }
 
+// keyWithStar returns the key that the registry record of a wildcard has if it was written in another way, such as
+// RFC 2136 or a zone file. It returns false unless that key differs from the result of key.
+func (g registry) keyWithStar(k rota.Key) (rota.Key, bool) {
+	if !g.replacesStar || !strings.HasPrefix(string(k.Name), "*.") {
+		return rota.Key{}, false
+	}
+	g.replacesStar = false
+	key, err := g.key(k)
+	return key, err == nil
+}
+
 // subject returns the name that a change is about. For a registry record this is the name of its RRset.
 func (g registry) subject(k rota.Key) rota.Name {
 	if rest, ok := strings.CutPrefix(string(k.Name), g.prefix); ok && g.on && k.Type == rota.TypeTXT {
@@ -165,6 +176,7 @@ func (l labels) hasOwner(owner string) bool {
 type ownershipRecord struct {
 	key     rota.Key   // of the registry record
 	set     rota.RRset // the registry record as it is now
+	source  rota.Key   // of the record that has the labels; it differs from key only while a record with a star counts
 	labels  labels
 	ours    bool // the RRset belongs to rota, or an operator has imported it
 	foreign bool // the registry record belongs to somebody else
@@ -175,14 +187,18 @@ func (d desire) ownershipRecord(k rota.Key, have index) (ownershipRecord, error)
 	if err != nil {
 		return ownershipRecord{}, err
 	}
-	c := ownershipRecord{key: key, set: have[key]}
+	c := ownershipRecord{key: key, set: have[key], source: key}
 	if c.set.Name == "" {
 		c.set = rota.RRset{Name: key.Name, Type: key.Type}
 	}
+	// The DNS refuses to change a record with a star, so that record counts only until rota has written its own.
+	if starred, ok := d.registry.keyWithStar(k); ok && len(c.set.Data) == 0 && len(have[starred].Data) > 0 {
+		c.source = starred
+	}
 	var readable bool
-	c.labels, readable = labelsOf(c.set)
+	c.labels, readable = labelsOf(have[c.source])
 	c.ours = readable && (c.labels.hasOwner(d.registry.owner) || slices.ContainsFunc(d.registry.formerOwners, c.labels.hasOwner))
-	c.foreign = len(c.set.Data) > 0 && !c.ours
+	c.foreign = len(have[c.source].Data) > 0 && !c.ours
 	w, _ := d.want(k)
 	switch {
 	case c.ours:
@@ -208,9 +224,9 @@ func (c ownershipRecord) hasText(data []string) bool {
 func (c ownershipRecord) ownerText() string {
 	switch owner := c.labels[labelOwner]; {
 	case owner != "":
-		return fmt.Sprintf("%s says that it belongs to %q", c.key, text.CleanReason("%s", owner))
+		return fmt.Sprintf("%s says that it belongs to %q", c.source, text.CleanReason("%s", owner))
 	case c.foreign:
-		return fmt.Sprintf("%s is a record without an owner", c.key)
+		return fmt.Sprintf("%s is a record without an owner", c.source)
 	}
 	return fmt.Sprintf("no registry record says that it is rota's (%s)", c.key)
 }

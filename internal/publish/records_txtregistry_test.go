@@ -69,6 +69,50 @@ func TestOwnershipRecordOfAWildcard(t *testing.T) {
 	}
 }
 
+func TestOwnershipRecordWithAStar(t *testing.T) {
+	const wildcard, starred = "*.apps.example.test.", "_rota.a-*.apps.example.test."
+	const replaced = "_rota.a-_wildcard.apps.example.test."
+	const self, other = "self", "other"
+	for name, c := range map[string]struct {
+		owners  map[string]string // by the name of the registry record
+		blocker string            // the record that the reason names; empty: the wildcard fails over
+	}{
+		"rota's record":                 {owners: map[string]string{starred: self}},
+		"another owner's record":        {owners: map[string]string{starred: other}, blocker: starred},
+		"no record":                     {blocker: replaced},
+		"another owner has taken over":  {owners: map[string]string{starred: self, replaced: other}, blocker: replaced},
+		"rota has taken over the owner": {owners: map[string]string{starred: other, replaced: self}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake(t)
+				f.caps.RefusesStarInLabel = true
+				f.put(wildcard, rota.TypeA, "192.0.2.1", "192.0.2.2")
+				w := publishtest.NewSource(t, publishtest.Service(wildcard, "192.0.2.1", "192.0.2.2"))
+				o := registered(w, f)
+				for record, owner := range c.owners {
+					if owner == self {
+						owner = o.Owner()
+					}
+					f.put(record, rota.TypeTXT, labels{labelOwner: owner}.text())
+				}
+				w.Up("192.0.2.2").Down("192.0.2.1")
+				run(t, o, 1)
+				time.Sleep(time.Minute)
+
+				failedOver := slices.Equal(f.data(wildcard, rota.TypeA), []string{"192.0.2.2"})
+				if failedOver != (c.blocker == "") {
+					t.Errorf("failed over: %v; the zone has\n%s", failedOver, f.dump())
+				}
+				plan, _ := New(o).Plan(t.Context())
+				if reasons := fmt.Sprint(plan.Zones[0].Reasons); !strings.Contains(reasons, strings.TrimSuffix(c.blocker, ".")) {
+					t.Errorf("the reasons do not name %s: %s", c.blocker, reasons)
+				}
+			})
+		})
+	}
+}
+
 func TestLabels(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{`"heritage=external-dns,external-dns/owner=me,external-dns/resource=ingress/default/x"`, "me"},

@@ -107,6 +107,24 @@ func TestWildcardWithOwnershipRecord(t *testing.T) {
 	})
 }
 
+// A zone that was first written with RFC 2136 has the ownership record with the star, which the API cannot change.
+func TestWildcardWithOwnershipRecordFromRFC2136(t *testing.T) {
+	t.Parallel()
+	server := newRealPowerDNS(t)
+	w := publishtest.NewSource(t, publishtest.Service("*.apps.example.test", "192.0.2.1", "192.0.2.2"))
+	w.Up("192.0.2.2").Down("192.0.2.1")
+	o := providertest.FastOptions(w, server.Backend(t))
+	o.Registry = &publish.Registry{}
+	const failed, working = "*.apps.example.test. 30 IN A 192.0.2.1", "*.apps.example.test. 30 IN A 192.0.2.2"
+	mark := `_rota.a-*.apps.example.test. 30 IN TXT "heritage=external-dns,external-dns/owner=` + o.Owner() + `"`
+	server.Edit("example.test.", []string{failed, mark}, nil)
+	providertest.Run(t, o, 1)
+	testhelp.Until(t, "the wildcard fails over", func() bool {
+		records := server.Records("example.test.")
+		return slices.Contains(records, working) && !slices.Contains(records, failed)
+	})
+}
+
 // askAPI speaks to the server as its administrator does.
 func (p *realPowerDNS) askAPI(t testing.TB, method, path, body string) {
 	t.Helper()
