@@ -71,7 +71,7 @@ func (q *instructionOptions) importZone(ctx context.Context, zone string, chosen
 	ids, originals := client.Replaceable(p)
 	changesZone := client.HasReason(p, "conflict", "not-owned", "released") || p.Offer != "" || len(ids) > 0
 	hasOtherPurpose := changesZone || from != "" || len(p.Replacements) > 0
-	names, err := q.namesToImport(p, chosen, hasOtherPurpose)
+	names, err := q.namesToImport(ctx, cl, p, chosen, hasOtherPurpose)
 	if err != nil {
 		return err
 	}
@@ -117,14 +117,22 @@ func (q *instructionOptions) importZone(ctx context.Context, zone string, chosen
 // namesToImport returns the discovered and registered names whose foreign records the import hands over to rota.
 // An import with another purpose takes only the chosen names. For example, somebody who takes a released zone back
 // during an outage has not agreed that an Ingress replaces the address of the mail server.
-func (q *instructionOptions) namesToImport(p api.Plan, chosen []string, hasOtherPurpose bool) (names []string, _ error) {
+func (q *instructionOptions) namesToImport(
+	ctx context.Context, cl *client.Client, p api.Plan, chosen []string, hasOtherPurpose bool,
+) (names []string, _ error) {
 	inUse := client.NamesInUse(p)
 	for _, word := range chosen {
 		name, err := rota.ParseName(word)
 		if err != nil {
 			return nil, exitcode.Usagef("%v", err)
 		}
-		if !slices.Contains(inUse, name.Short()) {
+		mayWait := slices.Contains(inUse, name.Short())
+		if !mayWait {
+			if mayWait, err = cl.HostsMayWaitFor(ctx, p, name); err != nil {
+				return nil, err
+			}
+		}
+		if !mayWait {
 			return nil, fmt.Errorf("nothing was changed, because %s does not wait for an import on this node; "+
 				"`rota plan` lists the names that do", name.Short())
 		}

@@ -171,7 +171,7 @@ func (o *registerOptions) throughCluster(ctx context.Context, f format, in bool)
 			what = "is already registered, without changes"
 		}
 		fmt.Fprintf(b, "%s %s: %s for %s\n", reply.Host, what, strings.Join(humanize.Addresses(reply.Addresses), " "), strings.Join(names, " and "))
-		if reply.Renew > 0 {
+		if !reply.Expires.IsZero() {
 			fmt.Fprintf(b, "until %s, unless the host registers again; `rota agent --register` does this automatically\n", reply.Expires.UTC().Format(time.DateTime+"Z"))
 		}
 		for _, n := range reply.Notes {

@@ -65,3 +65,59 @@ func TestRegistrationKeepsForeignRecords(t *testing.T) {
 		t.Errorf("the status still has the refusals:\n%s", out)
 	}
 }
+
+// The first IPv6 address of a pool or of a host replaces no AAAA record, and the host's IPv4 address does not wait.
+func TestLaterHostKeepsForeignRecordsOfItsFamily(t *testing.T) {
+	t.Parallel()
+	x := newRegistry(t, peers.BIND)
+	const first, second = "a-web-prod", "b-web-prod"
+	ofPool, ofHost := a("web", "2001:db8::50"), a("a-db-prod", "2001:db8::60")
+	x.Update("skynet.test.", nil, []string{a("web", "13.37.0.1"), ofPool, a("a-db-prod", "13.37.0.3"), ofHost})
+	h := newHome(t, "keys: {ddns: {file: %q}}\npublish: {bind: {type: rfc2136, servers: [%q], key: ddns}}\n"+hiveary,
+		x.key, x.Addr(), "    publish: bind\n")
+	register := func(host string, addresses ...string) string {
+		t.Helper()
+		args := []string{"register", "--name", host}
+		for _, address := range addresses {
+			args = append(args, "--address", address)
+		}
+		return h.does(args...)
+	}
+	await := func(record string) {
+		t.Helper()
+		testhelp.Until(t, "the zone has "+record, func() bool { return slices.Contains(x.all(), record) })
+	}
+	status := func() string {
+		_, out, _ := h.rota("status")
+		return strings.Join(strings.Fields(out), " ")
+	}
+	register(first, "13.37.0.1")
+	register("a-db-prod", "13.37.0.3")
+
+	if out := register(second, "13.37.0.2", "2001:db8::2"); !strings.Contains(out, "web.skynet.test is in use for IPv6") {
+		t.Errorf("the host is not told that an address waits:\n%s", out)
+	}
+	if code, _, errs := h.rota("register", "--name", "c-web-prod", "--address", "2001:db8::4"); code == exitcode.OK || strings.Contains(errs, "repeating") {
+		t.Errorf("a host with only IPv6 is not refused at once: exit code %d: %s", code, errs)
+	}
+	await(a("web", "13.37.0.2"))
+	if out := status(); !strings.Contains(out, "web.skynet.test for IPv6") || !strings.Contains(out, "import skynet.test web.skynet.test") {
+		t.Errorf("the status does not have the family and the command:\n%s", out)
+	}
+	if !slices.Contains(x.all(), ofPool) {
+		t.Errorf("the pool's record was replaced: %q", x.all())
+	}
+
+	h.does("import", "skynet.test", "web.skynet.test", "--publisher", "bind", "--reason", "moved", "--yes")
+	register(second, "13.37.0.2", "2001:db8::2")
+	await(a("web", "2001:db8::2"))
+	if out := status(); strings.Contains(out, "were refused") {
+		t.Errorf("the status still has the refusal:\n%s", out)
+	}
+
+	// The import also works on a node that knows of no refusal, as after a restart.
+	h.does("import", "skynet.test", "a-db-prod.skynet.test", "--dry-run")
+	if out := register("a-db-prod", "13.37.0.3", "2001:db8::3"); !strings.Contains(out, "a-db-prod.skynet.test is in use for IPv6") {
+		t.Errorf("the host's own record is not protected:\n%s", out)
+	}
+}

@@ -47,8 +47,8 @@ type RegisterRequest struct {
 type RegisterReply struct {
 	state.Registered
 	Event uint64        `json:"event,omitempty" doc:"Index of the event; none when nothing was new, or in a dry run."`
-	Renew time.Duration `json:"renew_ns,omitempty" doc:"How soon to say so again, so that it does not end; none: never."`
-	Notes []string      `json:"notes,omitempty" doc:"Who else has one of its addresses."`
+	Renew time.Duration `json:"renew_ns,omitempty" doc:"How soon to say so again, so that it does not end, or so that addresses that wait can follow; none: never."`
+	Notes []string      `json:"notes,omitempty" doc:"Who else has one of its addresses, and why addresses are left out."`
 }
 
 // DeregisterReply is the result of removing a registration.
@@ -125,6 +125,7 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 		}
 	}
 	out := &RegisterReply{}
+	var waits []publish.Wait
 	if st.Hosts().NeedsEvent(r, now) {
 		if err := s.limitHost(who, req.DryRun); err != nil {
 			return nil, err
@@ -133,11 +134,16 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 			return nil, err
 		}
 		e := state.Event{At: now.UTC().Round(0), Kind: state.EventRegister, Actor: who.Actor, Reason: "register " + r.Host, Registrations: []rota.Registration{r}}
-		if err := s.checkNewNames(ctx, st, e); err != nil {
+		waits = s.judgeNewNames(ctx, st, e)
+		if err := refuseHost(r, waits); err != nil {
 			return nil, err
 		}
-		if st, out.Event, err = s.appendOrTry(ctx, e, req.DryRun); err != nil {
-			return nil, err
+		r.Addresses = acceptedAddresses(r.Addresses, waits)
+		if st.Hosts().NeedsEvent(r, now) { // The accepted addresses may be those that the host already has.
+			e.Registrations = []rota.Registration{r}
+			if st, out.Event, err = s.appendOrTry(ctx, e, req.DryRun); err != nil {
+				return nil, err
+			}
 		}
 	}
 	var known bool
@@ -146,6 +152,11 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 	}
 	if !out.Expires.IsZero() {
 		out.Renew = max(out.Expires.Sub(now)/3, time.Second)
+	}
+	if len(waits) > 0 {
+		if err := out.noteWaitingFamily(waits); err != nil {
+			return nil, err
+		}
 	}
 	return out, nil
 }

@@ -113,6 +113,20 @@ func NamesInUse(p api.Plan) (names []string) {
 	return slices.Compact(names)
 }
 
+// HostsMayWaitFor reports whether a name of registered hosts has foreign records of an address family. Only the node that
+// has refused the addresses of that family lists the name in NamesInUse, and only until that node restarts.
+func (c *Client) HostsMayWaitFor(ctx context.Context, p api.Plan, name rota.Name) (bool, error) {
+	isForeignAddress := func(s rota.RRset) bool { return s.Name == name && slices.Contains(rota.AddressTypes[:], s.Type) }
+	if !slices.ContainsFunc(p.Unmanaged, isForeignAddress) {
+		return false, nil
+	}
+	var hosts api.List[state.Registered]
+	if err := c.Get(ctx, "/api/v1/registrations", nil, &hosts); err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(hosts.Items, func(h state.Registered) bool { return h.Service == name || h.Record == name }), nil
+}
+
 // Replaceable returns the ids of the routing records that an import can replace now, and these records in the provider's format.
 func Replaceable(p api.Plan) (ids []string, originals []json.RawMessage) {
 	for _, r := range p.Replacements {

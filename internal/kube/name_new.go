@@ -5,17 +5,20 @@ import (
 	"strconv"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // A DNS name becomes a service only after its publishers have found that this destroys no record, and reveals no
-// address. They read the DNS in the background, so a translation never waits for them.
+// address. The same applies to the first endpoints of its second address family. The publishers read the DNS in the
+// background, so a translation never waits for them.
 
-// NewName is a DNS name that objects ask for, and that is no service yet.
+// NewName is a DNS name that objects ask for, and that is no service yet or gets its second address family.
 type NewName struct {
 	Service *rota.Service // what it would be; valid only during the call
 	Status  []string      // the addresses in the status of its Service, which rota may have published before it lost its state
 	Targets []string      // the addresses of its targets that rota publishes, and the target of the CNAME that it would get
 	Proxied bool          // an object asks for Cloudflare's proxy
+	Family  rota.Type     // not 0: the name is a service, and only its addresses of this type are new
 }
 
 // HeldName says why a NewName may not become a service yet.
@@ -59,7 +62,7 @@ func (s *Source) ReconsiderNewNames() {
 	}
 }
 
-// holdBackNewNames removes the new names that have to wait from t.out, and tells their objects why.
+// holdBackNewNames removes the new names and families that have to wait from t.out, and tells their objects why.
 // t.out must be sorted.
 func (t *translation) holdBackNewNames() {
 	if t.cluster.judge == nil {
@@ -68,23 +71,64 @@ func (t *translation) holdBackNewNames() {
 	var names []NewName
 	for i := range t.out {
 		v := &t.out[i]
-		isDNSName := len(t.claims[v.Name]) > 0
-		if isDNSName && t.before[v.Name] == nil && !t.cluster.state.ServiceList().Has(v.Name) {
-			names = append(names, t.newName(v))
+		if isDNSName := len(t.claims[v.Name]) > 0; !isDNSName {
+			continue
+		}
+		isNew := t.before[v.Name] == nil && !t.cluster.state.ServiceList().Has(v.Name)
+		if family := t.newFamily(v); isNew || family != 0 {
+			names = append(names, t.newName(v, family))
 		}
 	}
 	held := t.cluster.judge(names)
-	t.out = slices.DeleteFunc(t.out, func(v rota.Service) bool {
-		why, isHeld := held[v.Name]
-		if isHeld {
-			t.noticeHeld(&v, why)
+	omitted := map[rota.Name]bool{}
+	for _, n := range names {
+		why, isHeld := held[n.Service.Name]
+		if !isHeld {
+			continue
 		}
-		return isHeld
-	})
+		t.noticeHeld(n, why)
+		if n.Family == 0 || !t.holdBackFamily(n.Service, n.Family) {
+			omitted[n.Service.Name] = true
+		}
+	}
+	t.out = slices.DeleteFunc(t.out, func(v rota.Service) bool { return omitted[v.Name] })
 }
 
-func (t *translation) newName(v *rota.Service) NewName {
-	n := NewName{Service: v, Proxied: slices.ContainsFunc(t.claims[v.Name], func(c claim) bool { return t.asksForProxy(&c, v.Name) })}
+// newFamily returns the type of addresses with which a service would get its second address family, or 0.
+func (t *translation) newFamily(v *rota.Service) rota.Type {
+	old := t.before[v.Name]
+	for _, family := range rota.AddressTypes {
+		hadFamily := old != nil && slices.ContainsFunc(old.Endpoints, isOfFamily(family))
+		gainsFamily := !hadFamily && slices.ContainsFunc(v.Endpoints, isOfFamily(family))
+		if gainsFamily && t.cluster.state.MissingFamily(v.Name) == family {
+			return family
+		}
+	}
+	return 0
+}
+
+// holdBackFamily removes the endpoints of a family from a service. If these are all its endpoints, the service keeps its
+// previous endpoints, so that the name does not become empty. The result is false if it has no previous version.
+func (t *translation) holdBackFamily(v *rota.Service, family rota.Type) bool {
+	v.Endpoints = immutable.WithoutFunc(v.Endpoints, isOfFamily(family)) // Other services share the slice.
+	if hasEndpoints(v) {
+		return true
+	}
+	old := t.before[v.Name]
+	if old == nil {
+		return false
+	}
+	v.Endpoints, v.ByName = old.Endpoints, old.ByName
+	return true
+}
+
+func isOfFamily(family rota.Type) func(rota.Endpoint) bool {
+	return func(e rota.Endpoint) bool { return rota.AddressType(e.Address) == family }
+}
+
+func (t *translation) newName(v *rota.Service, family rota.Type) NewName {
+	n := NewName{Service: v, Family: family}
+	n.Proxied = slices.ContainsFunc(t.claims[v.Name], func(c claim) bool { return t.asksForProxy(&c, v.Name) })
 	if s := t.served[v.SameAs]; s != nil {
 		for _, a := range statusAddresses(s.service) {
 			n.Status = append(n.Status, a.String())
@@ -139,9 +183,11 @@ func isTrue(value string) bool {
 	return err == nil && b
 }
 
-func (t *translation) noticeHeld(v *rota.Service, why HeldName) {
+func (t *translation) noticeHeld(n NewName, why HeldName) {
+	v := n.Service
 	if why.Reason == "" {
-		t.cluster.awaitsDNS = t.cluster.awaitsDNS || slices.Contains(v.Publish, rota.Embedded)
+		lacksAnswer := n.Family == 0 && slices.Contains(v.Publish, rota.Embedded)
+		t.cluster.awaitsDNS = t.cluster.awaitsDNS || lacksAnswer
 		return
 	}
 	for _, c := range t.claims[v.Name] {

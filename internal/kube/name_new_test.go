@@ -2,14 +2,17 @@ package kube
 
 import (
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/rota-dns/rota/internal/kube/kubetest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // holdingAll returns a judge that holds back every name, and notes the names in asked.
@@ -44,6 +47,52 @@ func TestOnlyNewNamesAreHeldBack(t *testing.T) {
 	w.want(t, "free", name, status)
 	w.cluster.judge = holdingAll(ReasonDNSUnreadable, &asked)
 	w.want(t, "a service", name, status)
+}
+
+func TestOnlyTheSecondFamilyIsHeldBack(t *testing.T) {
+	const ipv4, ipv6 = "192.0.2.1", "2001:db8::1"
+	for name, c := range map[string]struct {
+		status, want []string
+		isFree       bool
+	}{
+		"both families":        {status: []string{"192.0.2.2", ipv6}, want: []string{"192.0.2.2"}},
+		"only the new family":  {status: []string{ipv6}, want: []string{ipv4}},
+		"another IPv4 address": {status: []string{"192.0.2.2"}, want: []string{"192.0.2.2"}},
+		"no foreign record":    {status: []string{ipv4, ipv6}, want: []string{ipv4, ipv6}, isFree: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ingress := ingressTo("app", ipv4)
+			w := newWorld(ingress)
+			w.source.Hostnames = []rota.NameGrant{{Domains: []rota.Name{"lb.test."}}}
+			w.translate()
+			found := rota.Discovered{Source: w.source.Name, Services: w.before}
+			published, err := w.cluster.state.Apply(state.Event{Index: 1, At: time.Now(), Kind: state.EventDiscover, Discovered: &found})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			ingress.Status.LoadBalancer.Ingress = nil
+			for _, address := range c.status {
+				ingress.Status.LoadBalancer.Ingress = append(ingress.Status.LoadBalancer.Ingress, networkingv1.IngressLoadBalancerIngress{IP: address})
+			}
+			w.set(ingress)
+			w.cluster.state, w.cluster.judge = published, holdingAll(ReasonNameInUse, new([]NewName))
+			if c.isFree {
+				w.cluster.judge = func([]NewName) map[rota.Name]HeldName { return nil }
+			}
+			for range 2 { // The second translation has the result of the first as its previous services.
+				result := w.translate()
+				var got []string
+				for _, e := range w.before[0].Endpoints {
+					got = append(got, e.Address.String())
+				}
+				hasEvent := strings.Contains(result, ReasonNameInUse)
+				if !slices.Equal(got, c.want) || hasEvent == slices.Equal(c.status, c.want) {
+					t.Errorf("want the endpoints %v, and an Event only if addresses wait:\n%s", c.want, result)
+				}
+			}
+		})
+	}
 }
 
 func TestNewNameAsksForProxy(t *testing.T) {

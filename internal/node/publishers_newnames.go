@@ -37,8 +37,10 @@ func (n *Node) judgeHost(ctx context.Context, host string, byPublisher map[strin
 			waits = append(waits, publishers[i].JudgeHost(ctx, host, names)...)
 			continue
 		}
-		why := fmt.Sprintf("%s may be in use, and the node %s has no publisher %s to read its records", names[0].Name.Short(), n.name, name)
-		waits = append(waits, publish.Wait{Name: names[0].Name, Cause: publish.WaitUnreadable, Text: why})
+		for _, x := range names {
+			why := fmt.Sprintf("%s may be in use, and the node %s has no publisher %s to read its records", x.Name.Short(), n.name, name)
+			waits = append(waits, publish.Wait{Name: x.Name, Family: x.Family, Cause: publish.WaitUnreadable, Text: why})
+		}
 	}
 	return waits
 }

@@ -18,7 +18,8 @@ import (
 
 // A publisher replaces whatever addresses the name of a service has. For a name that nobody wrote into the
 // configuration, such as the host of an Ingress, no person has agreed to that. Such a name is therefore judged before it
-// becomes a service. It is never judged again, because a name that waited could not fail over.
+// becomes a service. Its second address family is judged in the same way, before that family gets its first endpoint.
+// Nothing that rota already publishes is judged again, because it could not fail over while it waited.
 
 // NewName is a name that a Kubernetes object or a registering host asks for.
 type NewName struct {
@@ -29,6 +30,20 @@ type NewName struct {
 	Proxied bool        // it asks for the proxy of its provider
 
 	IsOnOwnServer bool // rota's own name server publishes it too
+
+	// Family is not 0 if rota already has the name, and only the addresses of this type are new. See State.MissingFamily.
+	Family rota.Type
+}
+
+// describeUse returns "in use", and says so if that concerns only one address family.
+func (n NewName) describeUse() string { return "in use" + forFamily(n.Family) }
+
+// forFamily returns the words that limit a statement about a name to an address family, if there is one.
+func forFamily(t rota.Type) string {
+	if t == 0 {
+		return ""
+	}
+	return " for " + rota.FamilyName(t)
 }
 
 // NewNameOf returns the NewName of a service that does not exist yet.
@@ -57,11 +72,15 @@ const (
 
 // Wait is a new name that a publisher holds back.
 type Wait struct {
-	Name  rota.Name
-	Zone  rota.Name // empty: unknown
-	Cause WaitCause
-	Text  string // the name, the cause and the cure
+	Name   rota.Name
+	Family rota.Type // as in NewName; not 0: the other family does not wait
+	Zone   rota.Name // empty: unknown
+	Cause  WaitCause
+	Text   string // the name, the cause and the cure
 }
+
+// Subject says for people what waits: a name, or one of its address families.
+func (w Wait) Subject() string { return w.Name.Short() + forFamily(w.Family) }
 
 // refusalLife is how long the plan shows a refused registration, so that a person can import its name.
 const refusalLife = 24 * time.Hour
@@ -135,7 +154,7 @@ func (p *Publisher) JudgeNewNames(source string, names []NewName, changed func()
 			continue
 		}
 		w := before[n.Name]
-		if w == nil || !slices.Equal(w.Hosts, n.Hosts) {
+		if w == nil || w.Family != n.Family || !slices.Equal(w.Hosts, n.Hosts) {
 			w = newWaitingName(n)
 			q.wakeLoop()
 		}
@@ -149,7 +168,7 @@ func (p *Publisher) JudgeNewNames(source string, names []NewName, changed func()
 	return waits
 }
 
-// JudgeHost reads the new names of a registering host, and returns those that forbid the registration. If ctx ends
+// JudgeHost reads the new names of a registering host, and returns those that have to wait. If ctx ends
 // first, the names count as unread.
 func (p *Publisher) JudgeHost(ctx context.Context, host string, names []NewName) (waits []Wait) {
 	q := &p.newNames
@@ -202,7 +221,8 @@ func (p *Publisher) WaitingNames() (ofSources, ofHosts []Wait) {
 		}
 	}
 	for _, w := range q.hosts {
-		isCurrent := time.Since(w.since) < refusalLife && !j.isHostRecord(w.Name)
+		wasAccepted := w.Family == 0 && j.isHostRecord(w.Name)
+		isCurrent := time.Since(w.since) < refusalLife && !wasAccepted
 		if wait, isWaiting := j.judge(w, nil); isWaiting && isCurrent {
 			ofHosts = append(ofHosts, wait)
 		}
@@ -279,7 +299,7 @@ func (p *Publisher) newJudge() nameJudge {
 
 // lacksProxy reports whether the first record of a name would be created without the proxy that the name asks for.
 func (j nameJudge) lacksProxy(n NewName) bool {
-	return n.Proxied && j.o.ProxiesNew != nil && !j.o.ProxiesNew(false)
+	return n.Proxied && n.Family == 0 && j.o.ProxiesNew != nil && !j.o.ProxiesNew(false)
 }
 
 // mayDestroy reports whether a service would replace foreign records. With the TXT registry it would not.
@@ -297,7 +317,15 @@ func (j nameJudge) isHostRecord(name rota.Name) bool {
 
 // needsRecords reports whether the judgment of a name depends on its records.
 func (j nameJudge) needsRecords(n NewName) bool {
-	return !j.state.ServiceList().Has(n.Name) && (j.mayDestroy(n) || j.lacksProxy(n))
+	return n.isNewIn(j.state) && (j.mayDestroy(n) || j.lacksProxy(n))
+}
+
+// isNewIn reports whether a state still lacks the name, or the address family that the name asks for.
+func (n NewName) isNewIn(st *state.State) bool {
+	if n.Family != 0 {
+		return st.MissingFamily(n.Name) == n.Family
+	}
+	return !st.ServiceList().Has(n.Name)
 }
 
 // judge returns why a name has to wait. Clusters that share a name each know only their own addresses, so the endpoints
@@ -309,7 +337,7 @@ func (j nameJudge) judge(w *waitingName, parts []*waitingName) (_ Wait, isWaitin
 	f := w.finding
 	if f == nil {
 		why := fmt.Sprintf("%s waits until the publisher %s has read its records", w.Name.Short(), j.o.Name)
-		return Wait{Name: w.Name, Cause: WaitUnread, Text: why}, true
+		return Wait{Name: w.Name, Family: w.Family, Cause: WaitUnread, Text: why}, true
 	}
 	// A block may list a publisher only for its other names. Any other name waits for its zone, which may arrive with
 	// foreign records, and loses nothing by waiting.
@@ -323,7 +351,10 @@ func (j nameJudge) judge(w *waitingName, parts []*waitingName) (_ Wait, isWaitin
 	foreign := slices.DeleteFunc(slices.Clone(f.data), func(data string) bool { return own[data] })
 	// Without a record of its own, the name may be that of an IPv6 server, whose clients a new A record would divert.
 	hasOwnRecord := f.hasLeftovers || len(foreign) < len(f.data)
-	if hasOwnRecord && !j.lacksProxy(w.NewName) {
+	switch {
+	case w.Family != 0: // The other records are rota's already.
+		foreign = slices.DeleteFunc(foreign, func(data string) bool { return typeOfData(data) != w.Family })
+	case hasOwnRecord && !j.lacksProxy(w.NewName):
 		foreign = replacedBy(own, foreign)
 	}
 	// A new record inherits the proxy only from a record that stays until rota writes. A person may delete a foreign
@@ -331,14 +362,14 @@ func (j nameJudge) judge(w *waitingName, parts []*waitingName) (_ Wait, isWaitin
 	stays := func(data string) bool {
 		return !slices.Contains(foreign, data) && (!isCNAMEData(data) || slices.Contains(w.Data, data))
 	}
-	wait := Wait{Name: w.Name, Zone: f.zone}
+	wait := Wait{Name: w.Name, Family: w.Family, Zone: f.zone}
 	switch {
 	case f.fault != nil:
-		wait.Cause, wait.Text = WaitUnreadable, j.describeUnreadable(w.Name, f.fault)
+		wait.Cause, wait.Text = WaitUnreadable, j.describeUnreadable(w.NewName, f.fault)
 	case j.lacksProxy(w.NewName) && !slices.ContainsFunc(f.data, stays): // first, or the advice would be to delete records
 		wait.Cause, wait.Text = WaitProxy, j.describeProxy(w.Name)
 	case len(foreign) > 0 && j.mayDestroy(w.NewName):
-		wait.Cause, wait.Text = WaitForeign, j.describeForeign(w.Name, f.zone, foreign)
+		wait.Cause, wait.Text = WaitForeign, j.describeForeign(w.NewName, f.zone, foreign)
 	default:
 		return Wait{}, false
 	}
@@ -375,12 +406,13 @@ func typeOfData(data string) rota.Type {
 // isCNAMEData tells the target of a CNAME from an address.
 func isCNAMEData(data string) bool { return strings.HasSuffix(data, ".") }
 
-func (j nameJudge) describeUnreadable(name rota.Name, fault *provider.Reason) string {
-	return text.Clean(fmt.Sprintf("%s may be in use, because the publisher %s cannot read its records: %v",
-		name.Short(), j.o.Name, fault))
+func (j nameJudge) describeUnreadable(n NewName, fault *provider.Reason) string {
+	return text.Clean(fmt.Sprintf("%s may be %s, because the publisher %s cannot read its records: %v",
+		n.Name.Short(), n.describeUse(), j.o.Name, fault))
 }
 
-func (j nameJudge) describeForeign(name, zone rota.Name, foreign []string) string {
+func (j nameJudge) describeForeign(n NewName, zone rota.Name, foreign []string) string {
+	name := n.Name
 	if isCNAMEData(foreign[0]) {
 		return text.Clean(fmt.Sprintf("%s is in use: at the publisher %s, it is a CNAME to %s, which rota does not remove. "+
 			"Replace the CNAME with a record for one of the name's endpoints, or delete the CNAME",
@@ -390,9 +422,10 @@ func (j nameJudge) describeForeign(name, zone rota.Name, foreign []string) strin
 	if j.o.NodeName != "" { // Only this node's plan has the name.
 		place = " on the node " + j.o.NodeName
 	}
-	return text.Clean(fmt.Sprintf("%s is in use: at the publisher %s, it has records that are not among its endpoints (%s). "+
+	return text.Clean(fmt.Sprintf("%s is %s: at the publisher %s, it has records that are not among its endpoints (%s). "+
 		"Delete these records, or hand the name over to rota with `rota import %s %s --publisher %s --reason TEXT`%s",
-		name.Short(), j.o.Name, humanize.Listed(foreign), zone.Short(), text.ShellWord(name.Short()), text.ShellWord(j.o.Name), place))
+		name.Short(), n.describeUse(), j.o.Name, humanize.Listed(foreign),
+		zone.Short(), text.ShellWord(name.Short()), text.ShellWord(j.o.Name), place))
 }
 
 func (j nameJudge) describeProxy(name rota.Name) string {

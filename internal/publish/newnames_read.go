@@ -55,7 +55,7 @@ type dueName struct {
 
 // takeDueNames returns the names to read now, and the time until the next name is due.
 func (p *Publisher) takeDueNames() (due []dueName, next time.Duration) {
-	services := p.o.Source.State().ServiceList()
+	st := p.o.Source.State()
 	q := &p.newNames
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -77,7 +77,7 @@ func (p *Publisher) takeDueNames() (due []dueName, next time.Duration) {
 	for _, s := range q.sources {
 		for _, w := range s.names {
 			switch {
-			case w.isReading, w.finding != nil && services.Has(w.Name):
+			case w.isReading, w.finding != nil && !w.isNewIn(st):
 			case w.finding == nil || !time.Now().Before(w.finding.again):
 				take(w)
 			default:

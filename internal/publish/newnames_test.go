@@ -222,6 +222,60 @@ func TestRecordsOfAFamilyWithoutEndpoints(t *testing.T) {
 	}
 }
 
+func TestSecondFamilyDestroysNoRecord(t *testing.T) {
+	const own4, own6, other4, other6 = "192.0.2.1", "2001:db8::1", "192.0.2.50", "2001:db8::50"
+	discover := func(w *publishtest.Source, addresses ...string) {
+		d := rota.Discovered{Source: "k8s", Services: []rota.Service{publishtest.Service(shop, addresses...)}}
+		w.Apply(state.Event{Kind: state.EventDiscover, Discovered: &d})
+	}
+	for name, c := range map[string]struct {
+		a, aaaa []string
+		before  func(*publishtest.Source)
+		waits   bool
+	}{
+		"no record":                       {},
+		"its own address":                 {aaaa: []string{own6}},
+		"a record made by hand":           {aaaa: []string{other6}, waits: true},
+		"such a record beside its own":    {aaaa: []string{own6, other6}, waits: true},
+		"a former address of the other":   {a: []string{other4}},
+		"the family has another endpoint": {aaaa: []string{other6}, before: func(w *publishtest.Source) { discover(w, own4, "2001:db8::2") }},
+		"the family has had an endpoint": {aaaa: []string{other6}, before: func(w *publishtest.Source) {
+			discover(w, own4, other6)
+			discover(w, own4)
+		}},
+		"an import": {aaaa: []string{other6}, before: func(w *publishtest.Source) {
+			w.Order(state.Instruction{Verb: state.VerbImport, Names: []rota.Name{shop}})
+		}},
+		"a configured name": {aaaa: []string{other6}, before: func(w *publishtest.Source) {
+			w.ChangeSpec(func(s *rota.Spec) { s.Services = append(s.Services, publishtest.Service(shop, own4)) })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, w := newFake(t), publishtest.NewSource(t)
+				f.put(shop, rota.TypeA, append(c.a, own4)...)
+				if c.aaaa != nil {
+					f.put(shop, rota.TypeAAAA, c.aaaa...)
+				}
+				discover(w, own4)
+				if c.before != nil {
+					c.before(w)
+				}
+				n := NewName{Name: shop, Data: []string{own4, own6}, Family: rota.TypeAAAA}
+				p := readingNewNames(t, defaultOptions(w, f))
+				var want []WaitCause
+				if c.waits {
+					want = append(want, WaitForeign)
+				}
+				wantCauses(t, "at first", causesAfter(p, 0, "k8s", n), want...)
+
+				f.set(func() { clear(f.zone) })
+				wantCauses(t, "after the records were deleted", causesAfter(p, 5*time.Minute, "k8s", n))
+			})
+		})
+	}
+}
+
 func TestMissingZoneHoldsBackNoNameOfOwnServer(t *testing.T) {
 	const elsewhere = "www.nozone.test."
 	for name, c := range map[string]struct {

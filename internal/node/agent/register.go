@@ -51,6 +51,9 @@ func (a *registrar) run(ctx context.Context) error {
 				if reply.Event != 0 {
 					a.log.Info("registered", "host", reply.Host, "service", reply.Service.Short(), "addresses", fmt.Sprint(reply.Addresses), "expires", reply.Expires)
 				}
+				for _, note := range reply.Notes {
+					a.log.Warn("the node has a note about this host", "host", reply.Host, "note", text.Clean(note))
+				}
 			}
 		}
 		if ctx.Err() != nil {

@@ -44,6 +44,7 @@ func namesFor(publisher string, names []kube.NewName) (out []publish.NewName) {
 			name := publish.NewNameOf(n.Service)
 			name.Data = slices.Concat(name.Data, n.Status, n.Targets)
 			name.Proxied = n.Proxied
+			name.Family = n.Family
 			out = append(out, name)
 		}
 	}
@@ -93,7 +94,7 @@ func refusedHostTroubles(publishers []*publish.Publisher) (out []rota.Trouble) {
 		}
 		out = append(out, rota.Trouble{
 			Kind: rota.TroubleKubernetesNamesTaken, Subject: "hosts of " + p.Name(),
-			Cause:  "registrations were refused, so these names do not fail over: " + namesOf(waits) + ".",
+			Cause:  "addresses of registering hosts were refused, so these names do not fail over: " + namesOf(waits) + ".",
 			Advice: advice,
 		})
 	}
@@ -103,7 +104,7 @@ func refusedHostTroubles(publishers []*publish.Publisher) (out []rota.Trouble) {
 func namesOf(waits []publish.Wait) string {
 	var names []string
 	for _, wait := range waits {
-		names = append(names, wait.Name.Short())
+		names = append(names, wait.Subject())
 	}
 	return humanize.Listed(names)
 }

@@ -136,6 +136,29 @@ func (s *State) WantsOf(v *rota.Service, p rota.Place) []selection.Want {
 	return out
 }
 
+// MissingFamily returns the type of addresses that a discovered or registered name has never had, although it has had the
+// other type. Publishers leave the records of that type alone, so they may be somebody else's. The result is 0 for any
+// other name.
+func (s *State) MissingFamily(n rota.Name) rota.Type {
+	if c := s.Catalog(); c.ConfiguredServices().Has(n) || c.added.hasService(n) {
+		return 0
+	}
+	sel := s.Selection(n)
+	has := func(t rota.Type) bool {
+		if sel != nil {
+			return len(sel.Family(t).Candidates) > 0 // A family that has lost its endpoints keeps them as candidates.
+		}
+		return s.hosts.Claim(rota.Key{Name: n, Type: t}) != nil
+	}
+	switch hasIPv4, hasIPv6 := has(rota.TypeA), has(rota.TypeAAAA); {
+	case hasIPv4 == hasIPv6:
+		return 0
+	case hasIPv4:
+		return rota.TypeAAAA
+	}
+	return rota.TypeA
+}
+
 // Routing returns where the clients of each place of a service go with the health of now, or nil if the service has
 // no selection.
 func (s *State) Routing(n rota.Name) *selection.Routing {
