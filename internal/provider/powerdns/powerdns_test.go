@@ -254,7 +254,7 @@ func newFakePowerDNS(t testing.TB) providertest.API {
 }
 
 func (f *fakePowerDNS) Backend(t testing.TB) provider.Backend {
-	b, err := New(Options{URL: "http://192.0.2.53:8081/", Key: providertest.Secret(f.Secret()), Client: f.Front})
+	b, err := New(Options{URL: "http://127.0.0.1:1/", Key: providertest.Secret(f.Secret()), Client: f.Front})
 	if err != nil {
 		t.Fatal(err)
 	}
