@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -128,6 +129,9 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 			"to end the maintenance.\n\n" +
 			"Overrides that other people have set stay in effect. If scripts run rota commands, give each script its " +
 			"own --author. Then no script can cancel the overrides that you set by hand.\n\n" +
+			"With --wait, the override stays until the endpoints have passed a new check, so that an application that " +
+			"is still starting gets no clients. An endpoint that is down does not delay those that work. At the " +
+			"timeout, the command ends the override and fails. If you interrupt this wait, the override stays.\n\n" +
 			"A replica in a service with expect_up never passes the check for the primary. For such an endpoint, " +
 			"--wait waits for the checks with `role: observe` instead.\n\n" +
 			"If an endpoint is still left out of the DNS answers, the output begins with STILL OUT. The exit code is " +
@@ -136,7 +140,7 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().StringVar(&by, "author", "", authorHelp)
 	c.Flags().BoolVar(&here, "here", false, hereHelp)
 	c.Flags().BoolVar(&everyone, "everyone", false, "cancel all overrides, including those that other authors have set")
-	w.add(c, "wait until the endpoints pass a new check and are back in the DNS of every publisher")
+	w.add(c, "end the override only after the endpoints pass a new check, and wait until they are back in every DNS")
 	c.Flags().StringVar(&reason, "reason", "", "why")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
@@ -167,17 +171,21 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 			}
 			return err
 		}
-		ctx, cancel := w.context(cmd.Context())
-		defer cancel()
-		err := client.OrderThroughRestart(ctx, end)
-		if err != nil && !client.NotFound(err) { // a second run finds no override, and also has to wait
-			return err
-		}
 		cl, err := g.client()
 		if err != nil {
 			return err
 		}
-		return await.Ready(ctx, cl, args[0], w.timeout, func(line string) { _ = ui.printf("%s\n", line) })
+		preview := func(ctx context.Context) (reply api.OverrideReply, err error) {
+			asDryRun := maps.Clone(q)
+			asDryRun.Set("dry_run", "true")
+			err = cl.Call(ctx, http.MethodDelete, "/api/v1/overrides", asDryRun, nil, &reply)
+			return reply, err
+		}
+		ready := await.Ready{
+			Client: cl, Match: args[0], Timeout: w.timeout, Preview: preview, End: end,
+			Tell: func(line string) { _ = ui.println(line) },
+		}
+		return ready.Run(cmd.Context())
 	})
 	const rebootHelp = "after a boot: wait for new checks, and then end only the drain from the shutdown"
 	addRebootFlag(c, ui, g, rebootHelp, reboot.Server.Return, nil)

@@ -60,6 +60,8 @@ type Client struct {
 	token string
 	named bool  // the address was given, not found
 	guess error // why the data directory is not known to be the one that was meant
+
+	lastDate atomic.Int64 // the header Date of the last reply that had it, in Unix seconds
 }
 
 // quickAnswer is the longest time that a healthy process needs for /livez, also on a busy machine.
@@ -261,6 +263,9 @@ func (c *Client) Send(ctx context.Context, method, path string, query url.Values
 	if since, err := http.ParseTime(resp.Header.Get("Rota-State-Since")); err == nil && c.Stale != nil {
 		c.Stale(since)
 	}
+	if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil {
+		c.lastDate.Store(date.Unix())
+	}
 	if resp.StatusCode < 300 {
 		return resp, nil
 	}
@@ -278,6 +283,17 @@ func (c *Client) Send(ctx context.Context, method, path string, query url.Values
 		return nil, exitcode.With(p.code(), c.explainToken(p))
 	}
 	return nil, exitcode.With(p.code(), p)
+}
+
+// AfterLastReply returns a time just after the last reply, by the clock of the server. Compare the times in replies
+// with this time, because the clock of this machine may differ. A proxy may replace the header Date, so its clock has
+// to be right.
+func (c *Client) AfterLastReply() time.Time {
+	seconds := c.lastDate.Load()
+	if seconds == 0 {
+		return time.Now()
+	}
+	return time.Unix(seconds+1, 0) // the header has only whole seconds
 }
 
 var errSilent = errors.New("the process takes the connection and does not answer")

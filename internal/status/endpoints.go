@@ -30,6 +30,7 @@ type EndpointView struct {
 	Last      rota.Status       `json:"last_status,omitempty" enum:"up,down,draining,unknown" doc:"Outcome of this node's last probe."`
 	Class     rota.Class        `json:"last_class,omitempty"`
 	Took      time.Duration     `json:"last_took_ns,omitempty" doc:"Duration of this node's last probe."`
+	Probed    bool              `json:"probed,omitempty" doc:"This node has a result of its own for some required check."`
 	Passed    time.Time         `json:"last_passed,omitzero" doc:"When this node's last probes of it began, if all were up; of several checks the one asked longest ago."`
 	InAnswer  bool              `json:"in_answer" doc:"Whether it may be answered now."`
 	InDNS     InDNS             `json:"in_dns" enum:"yes,no,unknown" doc:"Whether clients get it. yes: some DNS has it; no: every DNS lacks it; unknown: this node has not read some DNS, or another node is frozen."`
@@ -155,6 +156,7 @@ func (v *View) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 		out.Failures, out.Successes = p.Streak.Failures, p.Streak.Successes
 		out.Last, out.Class, out.Took = p.Streak.Last.Status, p.Streak.Last.Class, p.Streak.Last.Took
 	}
+	out.Probed = v.probed(e, isRequired)
 	out.Passed, out.Unstable = v.passed(e, isRequired), out.Verdict == rota.Up && v.failedProbes(e) > 0
 }
 
@@ -164,21 +166,28 @@ func isObserved(u rota.Use) bool { return u.Observe }
 
 // observed returns the result of an endpoint's checks with role observe.
 func (v *View) observed(e *rota.Endpoint) ObservedView {
-	out := ObservedView{Passed: v.passed(e, isObserved)}
+	out := ObservedView{Probed: v.probed(e, isObserved), Passed: v.passed(e, isObserved)}
 	for _, u := range v.State.Health().BestChecks(e) {
 		if !u.Observe {
 			continue
 		}
 		out.Checks++
-		target := e.Target(u).ID
-		if v.State.Verdict(target).Status != rota.Up {
+		if v.State.Verdict(e.Target(u).ID).Status != rota.Up {
 			out.Failing = append(out.Failing, u.Check.ShownName())
-		}
-		if p, ok := v.probes(target); ok && p.Streak.Last.Status != rota.Unknown {
-			out.Probed = true
 		}
 	}
 	return out
+}
+
+// probed reports whether this node has a result of its own for some of the wanted checks.
+func (v *View) probed(e *rota.Endpoint, wanted func(rota.Use) bool) bool {
+	return slices.ContainsFunc(v.State.Health().BestChecks(e), func(u rota.Use) bool {
+		if !wanted(u) {
+			return false
+		}
+		p, ok := v.probes(e.Target(u).ID)
+		return ok && p.Streak.Last.Status != rota.Unknown
+	})
 }
 
 // passed returns when this node's last probes of the wanted checks began if all were up, else the zero time.

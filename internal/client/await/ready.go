@@ -20,53 +20,122 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Ready waits until endpoints serve, and reports each step. timeout is that of ctx, for the error.
-func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Duration, tell func(string)) (err error) {
-	last, first := map[string]string{}, map[string]status.EndpointView{}
-	plans := planCache{client: cl, next: time.Now().Add(Interval)}
-	late := "" // a service whose endpoints are not ready
+// Ready ends the overrides of the endpoints that match a pattern, and follows their return to the DNS.
+type Ready struct {
+	Client  *client.Client
+	Match   string
+	Timeout time.Duration     // 0: none
+	Tell    func(line string) // reports each step once
+
+	// Preview is the dry run of End.
+	Preview func(context.Context) (api.OverrideReply, error)
+	// End ends the overrides.
+	End func() error
+
+	since time.Time         // when the command began, by the clock of the node
+	told  map[string]string // the last step of each endpoint
+	late  string            // a service with an endpoint that is not ready
+}
+
+// Run ends the overrides when the endpoints have restarted, and then waits until the endpoints serve.
+//
+// It also ends the overrides at the timeout. Otherwise one broken application would keep all names of its host drained.
+func (r *Ready) Run(ctx context.Context) error {
+	r.told = map[string]string{}
+	limited := ctx
+	if r.Timeout > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, r.Timeout)
+		defer cancel()
+	}
+	isTimeUp := func() bool { return limited.Err() != nil && ctx.Err() == nil }
+
+	err := r.awaitRestart(limited)
+	switch {
+	case ctx.Err() != nil:
+		return r.stillInForce(errors.New("interrupted"))
+	case err != nil && !isTimeUp():
+		return r.stillInForce(err)
+	}
+
+	err = client.OrderThroughRestart(ctx, r.End)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return exitcode.With(exitcode.Failed, errors.New("interrupted; `rota get overrides` shows whether the override is still in force"))
+	case err != nil && !client.NotFound(err): // a second run finds no override, and also has to wait
+		return err
+	}
+
+	err = r.awaitServing(limited)
+	switch {
+	case err == nil || !isTimeUp():
+		return err
+	case r.late == "":
+		return fmt.Errorf("not ready within %v: rota did not answer", r.Timeout)
+	}
+	return fmt.Errorf("not ready within %v; `rota explain %s` says why", r.Timeout, text.ShellWord(r.late))
+}
+
+// stillInForce adds to an error that nothing was changed. The result has an exit code, because the command prints no
+// other errors after an interrupt.
+func (r *Ready) stillInForce(err error) error {
+	const format = "%w\nany override of %s is still in force; to end it without waiting, repeat the command without --wait"
+	return exitcode.With(exitcode.Of(err), fmt.Errorf(format, err, r.Match))
+}
+
+// awaitServing waits until the endpoints are ready, and are in every DNS.
+func (r *Ready) awaitServing(ctx context.Context) error {
+	plans := planCache{client: r.Client, next: time.Now().Add(Interval)}
 	for {
-		var endpoints api.List[status.EndpointView]
-		if err = cl.GetThroughRestart(ctx, "/api/v1/endpoints", url.Values{"match": {match}}, &endpoints); err != nil {
-			break
+		endpoints, err := r.endpoints(ctx)
+		if err != nil {
+			return err
 		}
-		if len(endpoints.Items) == 0 {
-			return fmt.Errorf("%s is no longer an endpoint", match)
+		if len(endpoints) == 0 {
+			return fmt.Errorf("%s is no longer an endpoint", r.Match)
 		}
-		endpoints.Items = withoutSwitchedOff(endpoints.Items)
-		plans.refresh(ctx, endpoints.Items)
+		endpoints = withoutSwitchedOff(endpoints)
+		plans.refresh(ctx, endpoints)
 		all := true
-		for _, e := range endpoints.Items {
-			who := e.Service + "/" + e.AddressText()
+		for _, e := range endpoints {
 			if o := e.Override; progress.IsTakenOut(e) {
-				return exitcode.With(exitcode.Held, fmt.Errorf("%s still has the override %s by %s until %s: %s", who, o.Action, o.Author, view.ExpiryText(*o), o.Reason))
+				held := fmt.Errorf("%s/%s still has the override %s by %s until %s: %s",
+					e.Service, e.AddressText(), o.Action, o.Author, view.ExpiryText(*o), o.Reason)
+				return exitcode.With(exitcode.Held, held)
 			}
-			if _, ok := first[who]; !ok {
-				first[who] = e
-			}
-			step, done := readyStep(e, first[who], plans.of)
-			if step != last[who] {
-				tell(who + ": " + step)
-				last[who] = step
-			}
-			if all = all && done; !done {
-				late = e.Service
-			}
+			step, done := readyStep(e, r.since, plans.of)
+			r.report(e, step, done)
+			all = all && done
 		}
 		if all {
 			return nil
 		}
-		if err = clock.Pause(ctx, Interval, nil); err != nil {
-			break
+		if err := clock.Pause(ctx, Interval, nil); err != nil {
+			return err
 		}
 	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		if late == "" {
-			return fmt.Errorf("not ready within %v: rota did not answer", timeout)
-		}
-		return fmt.Errorf("not ready within %v; `rota explain %s` says why", timeout, text.ShellWord(late))
+}
+
+// endpoints lists the matching endpoints. The first list sets since.
+func (r *Ready) endpoints(ctx context.Context) ([]status.EndpointView, error) {
+	var list api.List[status.EndpointView]
+	err := r.Client.GetThroughRestart(ctx, "/api/v1/endpoints", url.Values{"match": {r.Match}}, &list)
+	if err == nil && r.since.IsZero() {
+		r.since = r.Client.AfterLastReply()
 	}
-	return err
+	return list.Items, err
+}
+
+// report tells the step of an endpoint if the step is new.
+func (r *Ready) report(e status.EndpointView, step string, done bool) {
+	who := e.Service + "/" + e.AddressText()
+	if step != r.told[who] {
+		r.Tell(who + ": " + step)
+		r.told[who] = step
+	}
+	if !done {
+		r.late = e.Service
+	}
 }
 
 // withoutSwitchedOff leaves out the endpoints that have the key `state`, unless no other endpoint would be left.
@@ -79,22 +148,18 @@ func withoutSwitchedOff(all []status.EndpointView) []status.EndpointView {
 	return inUse
 }
 
-// readyStep returns what an endpoint is waiting for, and whether it is ready. A verdict may be older than the last
-// restart of the host, so the endpoint must pass a later probe than in first, its view when the command began. planOf
-// returns the plan of a publisher for a service, or nil.
-func readyStep(e, first status.EndpointView, planOf func(publisher, service string) *api.Plan) (step string, done bool) {
-	if e.Expected || e.Stopped {
-		return replicaStep(e.Observed, first.Observed)
+// readyStep returns what an endpoint is waiting for, and whether it is ready. The endpoint must pass a probe that began
+// since a time on the node's clock. planOf returns the plan of a publisher for a service, or nil.
+func readyStep(e status.EndpointView, since time.Time, planOf func(publisher, service string) *api.Plan) (step string, done bool) {
+	if isReplica(e) {
+		return replicaStep(e.Observed, since)
 	}
-	probed := !e.Passed.IsZero() || e.Last != rota.Unknown
-	needsProbe := probed && e.Override == nil && e.Verdict == rota.Up
+	isForcedUp := e.Override != nil
+	if probe := confirmation(e, since); !probe.Done && !isForcedUp {
+		return probe.Text, false
+	}
 	serving := progress.Serving(e)
-	switch {
-	case needsProbe && e.Passed.IsZero():
-		return "not up yet: the last probe failed", false
-	case needsProbe && !e.Passed.After(first.Passed):
-		return "waiting for the next probe", false
-	case !serving.Done || !e.InAnswer:
+	if !serving.Done || !e.InAnswer {
 		return serving.Text, serving.Done
 	}
 	idle := ""
@@ -125,18 +190,27 @@ func readyStep(e, first status.EndpointView, planOf func(publisher, service stri
 	return serving.Text + idle, true
 }
 
+// confirmation waits while an endpoint is up only by a verdict that no new probe of this node has confirmed.
+func confirmation(e status.EndpointView, since time.Time) progress.Step {
+	if e.Verdict != rota.Up || !progress.IsProbed(e) {
+		return progress.Reached("there is nothing to confirm")
+	}
+	return progress.PassedSince(e.Passed, since)
+}
+
+func isReplica(e status.EndpointView) bool { return e.Expected || e.Stopped }
+
 // replicaStep is readyStep for an endpoint that is down as expect_up intends. Such an endpoint never passes its
 // required checks, so its checks with role observe take their place.
-func replicaStep(now, first status.ObservedView) (step string, done bool) {
+func replicaStep(now status.ObservedView, since time.Time) (step string, done bool) {
+	probe := progress.PassedSince(now.Passed, since)
 	switch {
 	case now.Checks == 0:
 		return "down as expected; rota cannot tell whether it works, because it has no check with `role: observe`", true
 	case len(now.Failing) > 0:
 		return "not up yet: it does not pass " + strings.Join(now.Failing, " and "), false
-	case now.Probed && now.Passed.IsZero():
-		return "not up yet: the last probe failed", false
-	case now.Probed && !now.Passed.After(first.Passed):
-		return "waiting for the next probe", false
+	case now.Probed && !probe.Done:
+		return probe.Text, false
 	}
 	return "READY: down as expected, and it passes its checks with `role: observe`", true
 }

@@ -31,7 +31,7 @@ func TestReadyStep(t *testing.T) {
 		{&api.Plan{Reasons: []api.PlanReason{{Code: api.CodeNameInUse, Text: "mail is in use"}}}, false, "of publisher bind"},
 		{&api.Plan{Changes: []rota.Change{{New: has}}, Reasons: []api.PlanReason{{Code: "released"}}}, true, "writes nothing to this zone"},
 	} {
-		step, done := readyStep(e, status.EndpointView{}, func(string, string) *api.Plan { return c.plan })
+		step, done := readyStep(e, time.Time{}, func(string, string) *api.Plan { return c.plan })
 		if done != c.done || !strings.Contains(step, c.want) || strings.Contains(step, "mail") {
 			t.Errorf("with the plan %+v: %q %v, want %q %v", c.plan, step, done, c.want, c.done)
 		}
@@ -41,7 +41,7 @@ func TestReadyStep(t *testing.T) {
 func TestReadyStepOfAReplica(t *testing.T) {
 	before := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	later := before.Add(time.Second)
-	first := status.EndpointView{Observed: status.ObservedView{Checks: 1, Probed: true, Passed: before}}
+	old := status.ObservedView{Checks: 1, Probed: true, Passed: before}
 	works := status.ObservedView{Checks: 1, Probed: true, Passed: later}
 	for name, c := range map[string]struct {
 		expected bool
@@ -52,13 +52,13 @@ func TestReadyStepOfAReplica(t *testing.T) {
 		"it is back":           {true, works, true, "READY"},
 		"no such check":        {true, status.ObservedView{}, true, "no check with `role: observe`"},
 		"only agents probe it": {true, status.ObservedView{Checks: 1}, true, "READY"},
-		"an old verdict":       {true, first.Observed, false, "waiting for the next probe"},
+		"an old verdict":       {true, old, false, "waiting for the next probe"},
 		"it has just stopped":  {true, status.ObservedView{Checks: 1, Probed: true}, false, "the last probe failed"},
 		"it is dead":           {true, status.ObservedView{Checks: 1, Failing: []string{"runs"}}, false, "does not pass runs"},
 		"there is no primary":  {false, works, false, "not up yet"},
 	} {
 		e := status.EndpointView{Verdict: rota.Down, Expected: c.expected, Observed: c.observed}
-		step, done := readyStep(e, first, nil)
+		step, done := readyStep(e, later, nil)
 		if done != c.done || !strings.Contains(step, c.want) {
 			t.Errorf("%s: %q %v, want %q %v", name, step, done, c.want, c.done)
 		}

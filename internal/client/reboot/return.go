@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/rota"
@@ -63,7 +64,7 @@ type returning struct {
 // firstSight is how Return first found a drained endpoint.
 type firstSight struct {
 	at     time.Time
-	passed time.Time // as EndpointView.Passed, by the clock of the node
+	atNode time.Time // the same moment by the clock of the node
 }
 
 // step ends the drains that can end now.
@@ -139,7 +140,7 @@ func (r *returning) drainedEndpoints(ctx context.Context) ([]status.EndpointView
 func (r *returning) works(e status.EndpointView) bool {
 	first, isKnown := r.seen[await.EndpointID(e)]
 	if !isKnown {
-		first = firstSight{at: time.Now(), passed: e.Passed}
+		first = firstSight{at: time.Now(), atNode: r.Client.AfterLastReply()}
 		r.seen[await.EndpointID(e)] = first
 	}
 	if e.Verdict != rota.Up {
@@ -148,10 +149,10 @@ func (r *returning) works(e status.EndpointView) bool {
 	if isUnprobed(e) {
 		return time.Since(first.at) >= firstProbeWithin
 	}
-	return e.Passed.After(first.passed)
+	return progress.PassedSince(e.Passed, first.atNode).Done
 }
 
-func isUnprobed(e status.EndpointView) bool { return e.Passed.IsZero() && e.Last == rota.Unknown }
+func isUnprobed(e status.EndpointView) bool { return !progress.IsProbed(e) }
 
 // endDrains ends the drains of the working endpoints, which match selects.
 func (r *returning) endDrains(ctx context.Context, match string, working ...status.EndpointView) error {
