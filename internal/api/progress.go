@@ -347,7 +347,7 @@ func (r *progressReader) passing(
 			continue
 		}
 		for _, use := range st.Health().BestChecks(e) {
-			if use.Observe || use.Unresolved() || use.Check.Kind == rota.KindAgent {
+			if !use.IsRequiredProbe() {
 				continue
 			}
 			if target := e.Target(use); st.Verdict(target.ID).Status == rota.Up {

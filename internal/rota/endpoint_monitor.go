@@ -16,6 +16,11 @@ func (u Use) HasMonitor() bool { return u.MonitorName != "" || u.Monitor.IsValid
 // Unresolved reports whether no address of the check's monitor is known. Then nothing is probed, and the check has no result.
 func (u Use) Unresolved() bool { return u.MonitorName != "" && !u.Monitor.IsValid() }
 
+// IsRequiredProbe reports whether the check counts for the endpoint's health, and a vantage can probe it.
+func (u Use) IsRequiredProbe() bool {
+	return !u.Observe && !u.Unresolved() && u.Check.Kind != KindAgent
+}
+
 // repeats reports whether u is the check before it, at a further address of its monitor.
 func (u Use) repeats(before Use) bool {
 	return u.MonitorName != "" && u.MonitorName == before.MonitorName && before.Monitor.Less(u.Monitor)

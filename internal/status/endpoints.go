@@ -52,6 +52,8 @@ type EndpointView struct {
 	Alias     bool              `json:"alias,omitempty" doc:"Clients get a CNAME to that name. The address is only probed."`
 	Labels    map[string]string `json:"labels,omitempty"`
 
+	LacksProbe bool `json:"lacks_probe,omitempty" doc:"The nodes probe some required check, but this node has no probe of it yet. It has just started, or is a standby under a Lease."`
+
 	Observed ObservedView `json:"observed,omitzero" doc:"What its checks with role observe say. Absent: it has no such check."`
 
 	Placeholder bool `json:"placeholder,omitempty" doc:"The address is only an id. The endpoint is an alias whose name is not looked up."`
@@ -156,7 +158,7 @@ func (v *View) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 		out.Failures, out.Successes = p.Streak.Failures, p.Streak.Successes
 		out.Last, out.Class, out.Took = p.Streak.Last.Status, p.Streak.Last.Class, p.Streak.Last.Took
 	}
-	out.Probed = v.probed(e, isRequired)
+	out.Probed, out.LacksProbe = v.probed(e, isRequired), v.lacksProbe(e)
 	out.Passed, out.Unstable = v.passed(e, isRequired), out.Verdict == rota.Up && v.failedProbes(e) > 0
 }
 
@@ -188,6 +190,20 @@ func (v *View) probed(e *rota.Endpoint, wanted func(rota.Use) bool) bool {
 		p, ok := v.probes(e.Target(u).ID)
 		return ok && p.Streak.Last.Status != rota.Unknown
 	})
+}
+
+// lacksProbe is EndpointView.LacksProbe.
+func (v *View) lacksProbe(e *rota.Endpoint) bool {
+	isMissing := func(u rota.Use) bool {
+		if !u.IsRequiredProbe() {
+			return false
+		}
+		_, ok := v.probes(e.Target(u).ID)
+		return !ok
+	}
+	isNode := func(x rota.Vantage) bool { return !x.Agent }
+	return slices.ContainsFunc(v.State.Health().BestChecks(e), isMissing) &&
+		slices.ContainsFunc(v.State.SpecWithoutServices().Vantages, isNode)
 }
 
 // passed returns when this node's last probes of the wanted checks began if all were up, else the zero time.

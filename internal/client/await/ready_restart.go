@@ -2,6 +2,7 @@ package await
 
 import (
 	"context"
+	"net/url"
 	"slices"
 	"time"
 
@@ -41,7 +42,9 @@ func (r *Ready) awaitRestart(ctx context.Context) error {
 		}
 		endpoints = immutable.Filter(endpoints, func(e status.EndpointView) bool { return returns[EndpointID(e)] })
 		if mayReturn(endpoints, r.since) {
-			return nil
+			if pass, err := r.passRequestedProbes(ctx, endpoints); pass || err != nil {
+				return err
+			}
 		}
 		for _, e := range endpoints {
 			if step := restartStep(e, r.since); !step.Done {
@@ -52,6 +55,26 @@ func (r *Ready) awaitRestart(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// passRequestedProbes asks for probes of the endpoints that are up, if the node lacks regular probes of them. It
+// reports whether they all pass. Waiting would not do, because a standby under a Lease never gets regular probes.
+func (r *Ready) passRequestedProbes(ctx context.Context, endpoints []status.EndpointView) (bool, error) {
+	for _, e := range endpoints {
+		if e.Verdict != rota.Up || !e.LacksProbe {
+			continue
+		}
+		var passing api.Progress
+		query := url.Values{"name": {e.Service}, "endpoint": {e.Endpoint.String()}, "goal": {"passing"}}
+		if err := r.Client.GetThroughRestart(ctx, api.ProgressPath, query, &passing); err != nil {
+			return false, err
+		}
+		if !passing.Done {
+			r.report(e, "not up yet: "+passing.Text, false)
+			return false, nil
+		}
+	}
+	return true, nil
 }
 
 // returnedBy returns the endpoints that an order would take from being out to being decided by their checks.

@@ -1,11 +1,15 @@
 package await
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 )
@@ -53,6 +57,31 @@ func TestReturnedBy(t *testing.T) {
 	} {
 		if got := returnedBy(c.preview)[id]; got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestPassRequestedProbes(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, `{"done": %t}`, r.URL.Query().Get("name") == "works")
+	}))
+	defer node.Close()
+	cl, err := client.New(client.Options{Addr: node.URL, Getenv: func(string) string { return "" }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		endpoint status.EndpointView
+		want     bool
+	}{
+		"it passes":            {status.EndpointView{Service: "works", Verdict: rota.Up, LacksProbe: true}, true},
+		"it is starting":       {status.EndpointView{Service: "fails", Verdict: rota.Up, LacksProbe: true}, false},
+		"it is down":           {status.EndpointView{Service: "fails", Verdict: rota.Down, LacksProbe: true}, true},
+		"only agents probe it": {status.EndpointView{Service: "fails", Verdict: rota.Up}, true},
+	} {
+		r := Ready{Client: cl, Tell: func(string) {}, told: map[string]string{}}
+		if got, err := r.passRequestedProbes(t.Context(), []status.EndpointView{c.endpoint}); got != c.want || err != nil {
+			t.Errorf("%s: got %v and %v, want %v", name, got, err, c.want)
 		}
 	}
 }
