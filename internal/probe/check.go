@@ -18,7 +18,7 @@ type checkPlan struct {
 	configured *rota.Check
 	place      uint32 // in the scheduler's targetList.plans
 
-	lastQuickPage coarseOffset // at any address, see isQuickElsewhere; 0: never. Only the scheduler uses it.
+	lastPageAnswer coarseOffset // at any address, see answersElsewhere; 0: never. Only the scheduler uses it.
 
 	invalid error // why the check can never run; nil: it can
 

@@ -26,9 +26,9 @@ const (
 	// uncountedSilences is how often in a row a quick page may stay silent before that counts as a failure. These
 	// probes keep the regular interval, so a page may be slow for two intervals, for example during a nightly job.
 	uncountedSilences = 2
-	// quickElsewhereFor is for how many intervals a quick page at one address shows that the page hangs at another
-	// address. A working target asks its page in every second interval.
-	quickElsewhereFor = 3
+	// answerElsewhereFor is for how many intervals an answer of the page at one address shows that the page hangs at
+	// another address. A working target asks its page in every second interval.
+	answerElsewhereFor = 3
 	// probesWithoutPage is how many probes ask only port 80 after a possible rate limit or firewall at port 443.
 	probesWithoutPage = 6
 	// limitedFor is how long pages are skipped at an address that may have applied a rate limit to a configured check.
@@ -70,7 +70,7 @@ type pageJob struct {
 	pageState
 	path string // empty: the check's own path
 
-	isQuickElsewhere bool // the page is silent here, and has lately been quick at another address
+	answersElsewhere bool // the page is silent here, and has lately answered at another address
 }
 
 // mayBeOutdated reports whether the probe must ask port 80 for the path again. A deploy may have moved the redirect from
@@ -135,7 +135,7 @@ func (e *entry) isWorking() bool {
 
 // pageJobFor returns what the next probe of e knows about the page.
 func (s *scheduler) pageJobFor(e *entry) pageJob {
-	page := pageJob{pageState: e.page, path: s.pagePaths[e.id()], isQuickElsewhere: s.isQuickElsewhere(e)}
+	page := pageJob{pageState: e.page, path: s.pagePaths[e.id()], answersElsewhere: s.answersElsewhere(e)}
 	mustPause := func(pause time.Duration) bool {
 		return s.limited.has(s.list.addresses.at(int(e.place)), s.now(), pause)
 	}
@@ -150,21 +150,22 @@ func (s *scheduler) pageJobFor(e *entry) pageJob {
 	return page
 }
 
-// isQuickElsewhere tells a hung application from a slow database that all servers share. It reports whether the silent
-// page of e has been quick since its first silence, which must have been at another address.
-func (s *scheduler) isQuickElsewhere(e *entry) bool {
+// answersElsewhere tells a hung application from a slow database that all servers share. It reports whether the silent
+// page of e has answered since its first silence, which must have been at another address. A slow answer counts too,
+// because a standby that gets all the load would otherwise send its clients back to the hung server.
+func (s *scheduler) answersElsewhere(e *entry) bool {
 	if e.page.silences == 0 {
 		return false
 	}
-	oldest := coarse(s.now() - quickElsewhereFor*int64(e.plan.check.Interval))
-	return e.plan.lastQuickPage >= max(s.firstSilences[e.id()], oldest)
+	oldest := coarse(s.now() - answerElsewhereFor*int64(e.plan.check.Interval))
+	return e.plan.lastPageAnswer >= max(s.firstSilences[e.id()], oldest)
 }
 
-// notePageSpeed keeps the times that isQuickElsewhere needs. e.page already includes the probe.
-func (s *scheduler) notePageSpeed(e *entry, t *Trace) {
+// notePageTimes keeps the times that answersElsewhere needs. e.page already includes the probe.
+func (s *scheduler) notePageTimes(e *entry, t *Trace) {
 	began := coarse(int64(t.Started.Sub(s.base)))
-	if t.page == pageQuick {
-		e.plan.lastQuickPage = max(e.plan.lastQuickPage, began)
+	if t.page == pageQuick || t.page == pageSlow {
+		e.plan.lastPageAnswer = max(e.plan.lastPageAnswer, began)
 	}
 	switch {
 	case e.page.silences == 0:
@@ -191,7 +192,7 @@ func (s *scheduler) applyRedirect(e *entry, t *Trace, o rota.Observation) (_ rot
 	sawOnlyRedirect := t.redirectsToPage && t.page == pageNotAsked
 	hasTriedPage := e.successes > 0 || e.page.skips > 0 // since the last failure
 	e.page = e.page.after(t.page, o.Status, t.redirectsToPage)
-	s.notePageSpeed(e, t)
+	s.notePageTimes(e, t)
 	if sawOnlyRedirect && !hasTriedPage && e.opinion.Status != rota.Up {
 		return notCounted(o, "rota asks for the https page first"), true
 	}
@@ -358,7 +359,7 @@ func (r *run) judgeSilentPage() finding {
 	switch {
 	case r.page.isQuick && r.page.silences < uncountedSilences:
 		return unknown(rota.ClassTimeout, silent+": not counted, the page may be slow for a moment", timeout)
-	case r.page.isQuickElsewhere:
+	case r.page.answersElsewhere:
 		return down(rota.ClassTimeout, silent, timeout)
 	}
 	return up(silent+", but the page may just be slow", timeout)

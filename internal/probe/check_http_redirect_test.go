@@ -237,7 +237,7 @@ func TestProbesBehindARedirect(t *testing.T) {
 	}
 }
 
-// A page that is silent at one server fails only while the other server shows that the page is quick.
+// A page that is silent at one server fails only while the other server still sends the page in time.
 func TestSilentPageIsComparedWithOtherServers(t *testing.T) {
 	type phase struct {
 		main, standby string // the replies of their pages
@@ -253,11 +253,13 @@ func TestSilentPageIsComparedWithOtherServers(t *testing.T) {
 		"one server hangs and returns": {"www", []phase{
 			{"silent", "200", 55 * time.Second, "down up"}, {"silent", "200", aWhile, "down up"}, {"200", "200", aWhile, "up up"},
 		}, false},
-		"all servers are slow":     {"www", []phase{{"200/4s", "200/4s", aWhile, "up up"}}, true},
-		"the other server is slow": {"www", []phase{{"silent", "200/2s", aWhile, "up up"}}, true},
-		"another name is quick":    {"shop", []phase{{"silent", "200", aWhile, "up up"}}, true},
+		"all servers are slow":  {"www", []phase{{"200/4s", "200/4s", aWhile, "up up"}}, true},
+		"another name is quick": {"shop", []phase{{"silent", "200", aWhile, "up up"}}, true},
 		"a slow standby replaces a dead server": {"www", []phase{
 			{"200", "200/4s", aWhile, "up down"}, {"200/4s", "200/4s", aWhile, "up up"}, {"502", "200/4s", aWhile, "down up"},
+		}, false},
+		"the load slows the standby down": {"www", []phase{
+			{"silent", "200", aWhile, "down up"}, {"silent", "200/2s", aWhile, "down up"},
 		}, false},
 		"only one server recovers": {"www", []phase{
 			{"silent", "silent", aWhile, "up up"}, {"silent", "200", aWhile, "down up"},
