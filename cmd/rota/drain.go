@@ -182,7 +182,7 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 			return reply, err
 		}
 		ready := await.Ready{
-			Client: cl, Match: args[0], Timeout: w.timeout, Preview: preview, End: end,
+			Client: cl, Match: args[0], Timeout: w.timeout, Limit: w.context, Preview: preview, End: end,
 			Tell: func(line string) { _ = ui.println(line) },
 		}
 		return ready.Run(cmd.Context())

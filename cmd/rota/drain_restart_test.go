@@ -25,7 +25,7 @@ type deploy struct {
 
 const deployedHost = "192.0.2.1"
 
-func newDeploy(t *testing.T) *deploy {
+func newDeploy(t *testing.T, interval string) *deploy {
 	testhelp.Long(t)
 	t.Parallel()
 	d := &deploy{T: t, dir: t.TempDir(), running: t.TempDir(), ended: make(chan int, 1)}
@@ -35,12 +35,12 @@ func newDeploy(t *testing.T) *deploy {
 api: {listen: ""}
 dns: {listen: "127.0.0.1:0", zones: {example.test: {ns: [ns.example], delegated: false}}}
 checks:
-  www: {type: exec, command: [ls, "%s/www"], interval: 1s}
-  api: {type: exec, command: [ls, "%[2]s/api"], interval: 1s}
+  www: {type: exec, command: [ls, "%s/www"], interval: %s}
+  api: {type: exec, command: [ls, "%[2]s/api"], interval: %[3]s}
 services:
   www.example.test: {endpoints: [{address: 192.0.2.1, check: www}, 192.0.2.2]}
   api.example.test: {endpoints: [{address: 192.0.2.1, check: api}, 192.0.2.2]}
-`, d.dir, d.running)
+`, d.dir, d.running, interval)
 	testhelp.Until(t, "the host works", func() bool { return d.serves("www") && d.serves("api") })
 	if code := commanded(t.Context(), d.dir, &d.out, "drain", deployedHost, "--reason", "deploy"); code != 0 {
 		t.Fatal(d.out.String())
@@ -94,7 +94,7 @@ func (d *deploy) endsWith(want int, text string, isDrained bool) {
 }
 
 func TestReadyKeepsTheDrainWhileApplicationsStart(t *testing.T) {
-	d := newDeploy(t)
+	d := newDeploy(t, "1s")
 	d.stop("www")
 	d.stop("api")
 	d.ready(t.Context(), "--timeout", "2m")
@@ -106,7 +106,7 @@ func TestReadyKeepsTheDrainWhileApplicationsStart(t *testing.T) {
 }
 
 func TestReadyReturnsTheNameThatWorks(t *testing.T) {
-	d := newDeploy(t)
+	d := newDeploy(t, "1s")
 	d.stop("api")
 	d.ready(t.Context())
 	testhelp.Until(t, "the application that works has its clients", func() bool { return d.serves("www") })
@@ -117,8 +117,19 @@ func TestReadyReturnsTheNameThatWorks(t *testing.T) {
 	d.endsWith(0, "api.example.test/192.0.2.1: READY", false)
 }
 
+// No regular probe notices the restart or its end.
+func TestReadyAsksForProbes(t *testing.T) {
+	d := newDeploy(t, "1h")
+	d.stop("api")
+	d.ready(t.Context(), "--timeout", "1m")
+	d.waitsWith("api.example.test/192.0.2.1: not up yet: ")
+	d.waitsWith("www.example.test/192.0.2.1: it has passed a new probe")
+	d.start("api")
+	d.endsWith(0, "api.example.test/192.0.2.1: READY", false)
+}
+
 func TestReadyThatStopsWaiting(t *testing.T) {
-	d := newDeploy(t)
+	d := newDeploy(t, "1s")
 	d.stop("www")
 	d.stop("api")
 	ctx, interrupt := context.WithCancel(t.Context())

@@ -359,12 +359,14 @@ func (r *progressReader) passing(
 	if err != nil {
 		return progress.Step{}, err
 	}
-	for _, p := range probes {
+	step := progress.Reached("no check fails")
+	for i, p := range probes {
 		if p.Status == rota.Down {
 			return progress.Waiting("%s", p.Reason), nil
 		}
+		step.NotTried = cmp.Or(step.NotTried, progress.MissingResult(p.Probe, targets[i].Check.Timeout))
 	}
-	return progress.Reached("no check fails"), nil
+	return step, nil
 }
 
 // PlanEvery is the time between two plans for those who wait. Each plan reads the DNS, and providers limit requests.

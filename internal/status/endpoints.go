@@ -30,7 +30,7 @@ type EndpointView struct {
 	Last      rota.Status       `json:"last_status,omitempty" enum:"up,down,draining,unknown" doc:"Outcome of this node's last probe."`
 	Class     rota.Class        `json:"last_class,omitempty"`
 	Took      time.Duration     `json:"last_took_ns,omitempty" doc:"Duration of this node's last probe."`
-	Probed    bool              `json:"probed,omitempty" doc:"This node has a result of its own for some required check."`
+	Probed    bool              `json:"probed,omitempty" doc:"The nodes probe some required check. Absent: it has no such check, or only agents probe."`
 	Passed    time.Time         `json:"last_passed,omitzero" doc:"When this node's last probes of it began, if all were up; of several checks the one asked longest ago."`
 	InAnswer  bool              `json:"in_answer" doc:"Whether it may be answered now."`
 	InDNS     InDNS             `json:"in_dns" enum:"yes,no,unknown" doc:"Whether clients get it. yes: some DNS has it; no: every DNS lacks it; unknown: this node has not read some DNS, or another node is frozen."`
@@ -51,8 +51,6 @@ type EndpointView struct {
 	Name      string            `json:"name,omitempty" doc:"Host name that has the address; absent: the address is configured."`
 	Alias     bool              `json:"alias,omitempty" doc:"Clients get a CNAME to that name. The address is only probed."`
 	Labels    map[string]string `json:"labels,omitempty"`
-
-	LacksProbe bool `json:"lacks_probe,omitempty" doc:"The nodes probe some required check, but this node has no probe of it yet. It has just started, or is a standby under a Lease."`
 
 	Observed ObservedView `json:"observed,omitzero" doc:"What its checks with role observe say. Absent: it has no such check."`
 
@@ -158,7 +156,7 @@ func (v *View) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 		out.Failures, out.Successes = p.Streak.Failures, p.Streak.Successes
 		out.Last, out.Class, out.Took = p.Streak.Last.Status, p.Streak.Last.Class, p.Streak.Last.Took
 	}
-	out.Probed, out.LacksProbe = v.probed(e, isRequired), v.lacksProbe(e)
+	out.Probed = v.nodesProbe(e)
 	out.Passed, out.Unstable = v.passed(e, isRequired), out.Verdict == rota.Up && v.failedProbes(e) > 0
 }
 
@@ -192,17 +190,10 @@ func (v *View) probed(e *rota.Endpoint, wanted func(rota.Use) bool) bool {
 	})
 }
 
-// lacksProbe is EndpointView.LacksProbe.
-func (v *View) lacksProbe(e *rota.Endpoint) bool {
-	isMissing := func(u rota.Use) bool {
-		if !u.IsRequiredProbe() {
-			return false
-		}
-		_, ok := v.probes(e.Target(u).ID)
-		return !ok
-	}
+// nodesProbe is EndpointView.Probed.
+func (v *View) nodesProbe(e *rota.Endpoint) bool {
 	isNode := func(x rota.Vantage) bool { return !x.Agent }
-	return slices.ContainsFunc(v.State.Health().BestChecks(e), isMissing) &&
+	return slices.ContainsFunc(v.State.Health().BestChecks(e), rota.Use.IsRequiredProbe) &&
 		slices.ContainsFunc(v.State.SpecWithoutServices().Vantages, isNode)
 }
 

@@ -14,11 +14,11 @@ func TestEndpointSaysWhetherThisNodeProbesIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		hasProbe, onlyAgents bool
 		outcome              rota.Status
-		probed, lacksProbe   bool
+		probed               bool
 	}{
 		"a failed probe":           {hasProbe: true, outcome: rota.Down, probed: true},
-		"a probe without a result": {hasProbe: true, outcome: rota.Unknown},
-		"no probe yet":             {lacksProbe: true},
+		"a probe without a result": {hasProbe: true, outcome: rota.Unknown, probed: true},
+		"no probe yet":             {probed: true},
 		"only agents probe":        {onlyAgents: true},
 	} {
 		x := statustest.NewCluster(t)
@@ -34,8 +34,8 @@ func TestEndpointSaysWhetherThisNodeProbesIt(t *testing.T) {
 		}
 		service := &x.Spec().Services[0]
 		e := x.Sources.View().Endpoints(service, func(*rota.Endpoint) bool { return true })[0]
-		if e.Probed != c.probed || e.LacksProbe != c.lacksProbe {
-			t.Errorf("%s: probed is %v, and lacks_probe is %v", name, e.Probed, e.LacksProbe)
+		if e.Probed != c.probed {
+			t.Errorf("%s: probed is %v", name, e.Probed)
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package progress
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -26,10 +28,24 @@ func Serving(e status.EndpointView) Step {
 	return Waiting("not in the answer yet: %s", e.Why)
 }
 
-// IsProbed reports whether the node has a result of its own for an endpoint. It has none if the endpoint has no check,
-// if only others check it, and before the node's first probe.
+// IsProbed reports whether the node can probe an endpoint. It cannot if the endpoint has no check, or if only agents
+// check it. An older node lacks the field Probed, and shows only its results.
 func IsProbed(e status.EndpointView) bool {
 	return e.Probed || !e.Passed.IsZero() || e.Last != rota.Unknown
+}
+
+// MissingResult says why a probe on request that has not failed is no sign of a working application, or returns "".
+// A check for which the node has no permission does not count, because waiting would not change that.
+func MissingResult(p status.Probe, timeout time.Duration) string {
+	if p.Status == rota.Unknown && p.Class != rota.ClassPermission {
+		return cmp.Or(p.Reason, "the result is unknown")
+	}
+	// A silent page behind a redirect passes, because a single probe cannot tell it from a slow page.
+	isLongWaitForPage := func(s rota.ProbeStep) bool { return s.Name == "https" && s.Took >= timeout/2 }
+	if !p.Evidence.SawHTTPS && slices.ContainsFunc(p.Steps, isLongWaitForPage) {
+		return "the page behind the redirect to https did not arrive in time"
+	}
+	return ""
 }
 
 // PassedSince is done when the node's last probes of some checks have all passed, and have all begun since a time on

@@ -4,5 +4,5 @@
 // # Files
 //
 //   - The first state of a node, and removed records: await.go
-//   - Endpoints that leave the DNS, and return to it: drained.go, ready.go, ready_restart.go
+//   - Endpoints that leave the DNS, and return to it: drained.go, ready.go, ready_restart.go, ready_probes.go
 package await

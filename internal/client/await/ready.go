@@ -24,17 +24,20 @@ import (
 type Ready struct {
 	Client  *client.Client
 	Match   string
-	Timeout time.Duration     // 0: none
+	Timeout time.Duration     // that of Limit, for the error
 	Tell    func(line string) // reports each step once
 
+	// Limit applies the timeout to a context.
+	Limit func(context.Context) (context.Context, context.CancelFunc)
 	// Preview is the dry run of End.
 	Preview func(context.Context) (api.OverrideReply, error)
 	// End ends the overrides.
 	End func() error
 
-	since time.Time         // when the command began, by the clock of the node
-	told  map[string]string // the last step of each endpoint
-	late  string            // a service with an endpoint that is not ready
+	probes Probes
+	since  time.Time         // when the command began, by the clock of the node
+	told   map[string]string // the last step of each endpoint
+	late   string            // a service with an endpoint that is not ready
 }
 
 // Run ends the overrides when the endpoints have restarted, and then waits until the endpoints serve.
@@ -42,12 +45,9 @@ type Ready struct {
 // It also ends the overrides at the timeout. Otherwise one broken application would keep all names of its host drained.
 func (r *Ready) Run(ctx context.Context) error {
 	r.told = map[string]string{}
-	limited := ctx
-	if r.Timeout > 0 {
-		var cancel context.CancelFunc
-		limited, cancel = context.WithTimeout(ctx, r.Timeout)
-		defer cancel()
-	}
+	r.probes = Probes{Client: r.Client}
+	limited, cancel := r.Limit(ctx)
+	defer cancel()
 	isTimeUp := func() bool { return limited.Err() != nil && ctx.Err() == nil }
 
 	err := r.awaitRestart(limited)
@@ -103,12 +103,15 @@ func (r *Ready) awaitServing(ctx context.Context) error {
 					e.Service, e.AddressText(), o.Action, o.Author, view.ExpiryText(*o), o.Reason)
 				return exitcode.With(exitcode.Held, held)
 			}
-			step, done := readyStep(e, r.since, plans.of)
+			step, done := readyStep(e, r.probes.Step(e), r.since, plans.of)
 			r.report(e, step, done)
 			all = all && done
 		}
 		if all {
 			return nil
+		}
+		if err := r.probes.Ask(ctx, slices.DeleteFunc(endpoints, isForcedUp)); err != nil {
+			return err
 		}
 		if err := clock.Pause(ctx, Interval, nil); err != nil {
 			return err
@@ -148,14 +151,18 @@ func withoutSwitchedOff(all []status.EndpointView) []status.EndpointView {
 	return inUse
 }
 
-// readyStep returns what an endpoint is waiting for, and whether it is ready. The endpoint must pass a probe that began
-// since a time on the node's clock. planOf returns the plan of a publisher for a service, or nil.
-func readyStep(e status.EndpointView, since time.Time, planOf func(publisher, service string) *api.Plan) (step string, done bool) {
+// isForcedUp is for an endpoint that no override takes out.
+func isForcedUp(e status.EndpointView) bool { return e.Override != nil }
+
+// readyStep returns what an endpoint is waiting for, and whether it is ready. probe is its Probes.Step, and since is
+// for replicaStep. planOf returns the plan of a publisher for a service, or nil.
+func readyStep(
+	e status.EndpointView, probe progress.Step, since time.Time, planOf func(publisher, service string) *api.Plan,
+) (step string, done bool) {
 	if isReplica(e) {
 		return replicaStep(e.Observed, since)
 	}
-	isForcedUp := e.Override != nil
-	if probe := confirmation(e, since); !probe.Done && !isForcedUp {
+	if !probe.Done && !isForcedUp(e) {
 		return probe.Text, false
 	}
 	serving := progress.Serving(e)
@@ -190,18 +197,11 @@ func readyStep(e status.EndpointView, since time.Time, planOf func(publisher, se
 	return serving.Text + idle, true
 }
 
-// confirmation waits while an endpoint is up only by a verdict that no new probe of this node has confirmed.
-func confirmation(e status.EndpointView, since time.Time) progress.Step {
-	if e.Verdict != rota.Up || !progress.IsProbed(e) {
-		return progress.Reached("there is nothing to confirm")
-	}
-	return progress.PassedSince(e.Passed, since)
-}
-
 func isReplica(e status.EndpointView) bool { return e.Expected || e.Stopped }
 
 // replicaStep is readyStep for an endpoint that is down as expect_up intends. Such an endpoint never passes its
-// required checks, so its checks with role observe take their place.
+// required checks, so its checks with role observe take their place. Their regular probes must have begun since a
+// time on the node's clock.
 func replicaStep(now status.ObservedView, since time.Time) (step string, done bool) {
 	probe := progress.PassedSince(now.Passed, since)
 	switch {

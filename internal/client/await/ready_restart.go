@@ -2,9 +2,7 @@ package await
 
 import (
 	"context"
-	"net/url"
 	"slices"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/progress"
@@ -41,40 +39,19 @@ func (r *Ready) awaitRestart(ctx context.Context) error {
 			return err
 		}
 		endpoints = immutable.Filter(endpoints, func(e status.EndpointView) bool { return returns[EndpointID(e)] })
-		if mayReturn(endpoints, r.since) {
-			if pass, err := r.passRequestedProbes(ctx, endpoints); pass || err != nil {
-				return err
-			}
+		if mayReturn(endpoints, r.probes.Step) {
+			return nil
 		}
 		for _, e := range endpoints {
-			if step := restartStep(e, r.since); !step.Done {
-				r.report(e, step.Text, false)
-			}
+			r.reportRestart(e)
+		}
+		if err := r.probes.Ask(ctx, endpoints); err != nil {
+			return err
 		}
 		if err := clock.Pause(ctx, Interval, nil); err != nil {
 			return err
 		}
 	}
-}
-
-// passRequestedProbes asks for probes of the endpoints that are up, if the node lacks regular probes of them. It
-// reports whether they all pass. Waiting would not do, because a standby under a Lease never gets regular probes.
-func (r *Ready) passRequestedProbes(ctx context.Context, endpoints []status.EndpointView) (bool, error) {
-	for _, e := range endpoints {
-		if e.Verdict != rota.Up || !e.LacksProbe {
-			continue
-		}
-		var passing api.Progress
-		query := url.Values{"name": {e.Service}, "endpoint": {e.Endpoint.String()}, "goal": {"passing"}}
-		if err := r.Client.GetThroughRestart(ctx, api.ProgressPath, query, &passing); err != nil {
-			return false, err
-		}
-		if !passing.Done {
-			r.report(e, "not up yet: "+passing.Text, false)
-			return false, nil
-		}
-	}
-	return true, nil
 }
 
 // returnedBy returns the endpoints that an order would take from being out to being decided by their checks.
@@ -96,8 +73,8 @@ func returnedBy(preview api.OverrideReply) map[rota.EndpointID]bool {
 // An endpoint that is down does not delay the others, because its verdict keeps it out of the answer. That is weaker
 // than the override: if several hosts restart at once, a panic puts them all into the answer. So the overrides stay as
 // long as all endpoints are down, when no client would gain from their end.
-func mayReturn(endpoints []status.EndpointView, since time.Time) bool {
-	isUnconfirmed := func(e status.EndpointView) bool { return !confirmation(e, since).Done }
+func mayReturn(endpoints []status.EndpointView, probe func(status.EndpointView) progress.Step) bool {
+	isUnconfirmed := func(e status.EndpointView) bool { return !probe(e).Done }
 	if slices.ContainsFunc(endpoints, isUnconfirmed) {
 		return false
 	}
@@ -105,12 +82,13 @@ func mayReturn(endpoints []status.EndpointView, since time.Time) bool {
 	return len(endpoints) == 0 || slices.ContainsFunc(endpoints, mayWork)
 }
 
-// restartStep says what an endpoint still lacks to count as restarted.
-func restartStep(e status.EndpointView, since time.Time) progress.Step {
+// reportRestart tells what an endpoint still lacks to count as restarted.
+func (r *Ready) reportRestart(e status.EndpointView) {
+	step := r.probes.Step(e)
 	if isFailing(e) {
-		return progress.Waiting("not up yet: a check fails")
+		step = progress.Waiting("not up yet: a check fails")
 	}
-	return confirmation(e, since)
+	r.report(e, step.Text, step.Done)
 }
 
 // isFailing reports whether an endpoint is down by a check that it should pass.

@@ -1,43 +1,38 @@
 package await
 
 import (
-	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"testing"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 )
 
 func TestMayReturn(t *testing.T) {
 	type all = []status.EndpointView
-	since := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	works := status.EndpointView{Verdict: rota.Up, Probed: true, Passed: since.Add(time.Second)}
-	unconfirmed := status.EndpointView{Verdict: rota.Up, Probed: true, Passed: since.Add(-time.Second)}
+	works := status.EndpointView{Service: "works", Verdict: rota.Up, Probed: true}
+	unconfirmed := status.EndpointView{Verdict: rota.Up, Probed: true}
+	probes := Probes{replies: map[rota.EndpointID]probeReply{EndpointID(works): {step: progress.Reached("")}}}
 	down := status.EndpointView{Verdict: rota.Down, Probed: true}
 	for name, c := range map[string]struct {
 		endpoints all
 		want      bool
 	}{
-		"a new probe has passed":       {all{works}, true},
-		"the probe is older":           {all{unconfirmed}, false},
-		"the verdict has not followed": {all{{Verdict: rota.Up, Probed: true}}, false},
-		"a node without that field":    {all{{Verdict: rota.Up, Last: rota.Down}}, false},
-		"one name is not confirmed":    {all{works, unconfirmed}, false},
-		"one name is broken":           {all{works, down}, true},
-		"all names are down":           {all{down, down}, false},
-		"no probed check":              {all{{Verdict: rota.Up}}, true},
-		"nobody can probe it":          {all{{Verdict: rota.Unknown}}, true},
-		"a check on trial":             {all{{Verdict: rota.Down, Probed: true, Trial: true}}, true},
-		"a replica":                    {all{{Verdict: rota.Down, Probed: true, Expected: true}}, true},
-		"nothing would return":         {nil, true},
+		"a new probe has passed":    {all{works}, true},
+		"only the verdict is up":    {all{unconfirmed}, false},
+		"a node without that field": {all{{Verdict: rota.Up, Last: rota.Down}}, false},
+		"one name is not confirmed": {all{works, unconfirmed}, false},
+		"one name is broken":        {all{works, down}, true},
+		"all names are down":        {all{down, down}, false},
+		"no probed check":           {all{{Verdict: rota.Up}}, true},
+		"nobody can probe it":       {all{{Verdict: rota.Unknown}}, true},
+		"a check on trial":          {all{{Verdict: rota.Down, Probed: true, Trial: true}}, true},
+		"a replica":                 {all{{Verdict: rota.Down, Probed: true, Expected: true}}, true},
+		"nothing would return":      {nil, true},
 	} {
-		if got := mayReturn(c.endpoints, since); got != c.want {
+		if got := mayReturn(c.endpoints, probes.Step); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
@@ -57,31 +52,6 @@ func TestReturnedBy(t *testing.T) {
 	} {
 		if got := returnedBy(c.preview)[id]; got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
-		}
-	}
-}
-
-func TestPassRequestedProbes(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintf(w, `{"done": %t}`, r.URL.Query().Get("name") == "works")
-	}))
-	defer node.Close()
-	cl, err := client.New(client.Options{Addr: node.URL, Getenv: func(string) string { return "" }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, c := range map[string]struct {
-		endpoint status.EndpointView
-		want     bool
-	}{
-		"it passes":            {status.EndpointView{Service: "works", Verdict: rota.Up, LacksProbe: true}, true},
-		"it is starting":       {status.EndpointView{Service: "fails", Verdict: rota.Up, LacksProbe: true}, false},
-		"it is down":           {status.EndpointView{Service: "fails", Verdict: rota.Down, LacksProbe: true}, true},
-		"only agents probe it": {status.EndpointView{Service: "fails", Verdict: rota.Up}, true},
-	} {
-		r := Ready{Client: cl, Tell: func(string) {}, told: map[string]string{}}
-		if got, err := r.passRequestedProbes(t.Context(), []status.EndpointView{c.endpoint}); got != c.want || err != nil {
-			t.Errorf("%s: got %v and %v, want %v", name, got, err, c.want)
 		}
 	}
 }

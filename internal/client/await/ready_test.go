@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 )
@@ -31,7 +32,7 @@ func TestReadyStep(t *testing.T) {
 		{&api.Plan{Reasons: []api.PlanReason{{Code: api.CodeNameInUse, Text: "mail is in use"}}}, false, "of publisher bind"},
 		{&api.Plan{Changes: []rota.Change{{New: has}}, Reasons: []api.PlanReason{{Code: "released"}}}, true, "writes nothing to this zone"},
 	} {
-		step, done := readyStep(e, time.Time{}, func(string, string) *api.Plan { return c.plan })
+		step, done := readyStep(e, progress.Reached(""), time.Time{}, func(string, string) *api.Plan { return c.plan })
 		if done != c.done || !strings.Contains(step, c.want) || strings.Contains(step, "mail") {
 			t.Errorf("with the plan %+v: %q %v, want %q %v", c.plan, step, done, c.want, c.done)
 		}
@@ -58,7 +59,7 @@ func TestReadyStepOfAReplica(t *testing.T) {
 		"there is no primary":  {false, works, false, "not up yet"},
 	} {
 		e := status.EndpointView{Verdict: rota.Down, Expected: c.expected, Observed: c.observed}
-		step, done := readyStep(e, later, nil)
+		step, done := readyStep(e, progress.Reached(""), later, nil)
 		if done != c.done || !strings.Contains(step, c.want) {
 			t.Errorf("%s: %q %v, want %q %v", name, step, done, c.want, c.done)
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
 	"time"
 
@@ -80,8 +79,7 @@ func (w *healthWatch) probe(ctx context.Context, e status.EndpointView) error {
 		return nil
 	}
 	var passing api.Progress
-	query := url.Values{"name": {e.Service}, "endpoint": {e.AnsweredAs()}, "goal": {"passing"}}
-	err := w.Client.Get(ctx, api.ProgressPath, query, &passing)
+	err := w.Client.Get(ctx, api.ProgressPath, await.PassingQuery(e), &passing)
 	switch {
 	case err == nil && !passing.Done:
 		return stoppedEarly(e, passing.Text)

@@ -95,6 +95,60 @@ func TestWarningOfOtherAddressFamily(t *testing.T) {
 	}
 }
 
+// The regular probes pass in all cases, as they do if they ask only the port that redirects.
+func TestReturnAsksForProbes(t *testing.T) {
+	const passes, fails, unknown = `{"done": true}`, `{"text": "status 502"}`, `{"done": true, "not_tried": "silence"}`
+	const s = time.Second
+	for name, c := range map[string]struct {
+		names       int
+		reply       string // for the goal passing, until the application has started
+		starts      time.Duration
+		least, most time.Duration
+		says        string
+	}{
+		"it works":               {1, passes, 0, 0, 2 * s, "passes its checks"},
+		"it is starting":         {1, fails, 90 * s, 90 * s, 98 * s, "passes its checks"},
+		"it is silent at first":  {1, unknown, 15 * s, 15 * s, 23 * s, "passes its checks"},
+		"there is no result":     {1, unknown, never, 60 * s, 68 * s, "without a new check"},
+		"twenty names":           {20, passes, 0, 19 * s, 21 * s, "passes its checks"},
+		"twenty names that fail": {20, fails, 30 * s, 30 * s, 60 * s, "passes its checks"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var endpoints, drains []string
+			for i := range c.names {
+				const endpoint = `{"service": "w%d.example.org", "endpoint": "192.0.2.10", "verdict": "up", "probed": true,
+					"last_status": "up", "last_passed": "2100-01-01T00:00:00Z"}`
+				endpoints = append(endpoints, fmt.Sprintf(endpoint, i))
+				drains = append(drains, strings.Replace(drainOfIPv4, "www", fmt.Sprint("w", i), 1))
+			}
+			began := time.Now()
+			lastProbes := map[string]time.Time{} // of each name, and under "" of the server
+			server, log := serverWithNode(t, func(w http.ResponseWriter, r *http.Request) {
+				switch query := r.URL.Query(); {
+				case query.Get("goal") == "passing":
+					if time.Since(lastProbes[""]) < s || time.Since(lastProbes[query.Get("name")]) < 5*s {
+						t.Errorf("%s: the probe after %v comes too soon", name, time.Since(began))
+					}
+					lastProbes[""], lastProbes[query.Get("name")] = time.Now(), time.Now()
+					if time.Since(began) < c.starts {
+						fmt.Fprint(w, c.reply)
+					} else {
+						fmt.Fprint(w, passes)
+					}
+				case r.URL.Path == "/api/v1/endpoints":
+					fmt.Fprintf(w, `{"items": [%s]}`, strings.Join(endpoints, ","))
+				default:
+					fmt.Fprintf(w, `{"items": [%s]}`, strings.Join(drains, ","))
+				}
+			})
+			err := server.Return(t.Context())
+			if took := time.Since(began); err != nil || took < c.least || took > c.most || !strings.Contains(log.String(), c.says) {
+				t.Errorf("%s: got %v after %v, want %q after %v to %v\n%s", name, err, took, c.says, c.least, c.most, log)
+			}
+		})
+	}
+}
+
 func TestReturnWithoutProbeClaimsNoCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, log := serverWithReplies(t, map[string]string{

@@ -18,13 +18,8 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-const (
-	// othersWithin is how long an endpoint that works waits for the others, so that usually one event ends all drains.
-	othersWithin = 20 * time.Second
-	// firstProbeWithin is the wait for the node's first probe of an endpoint. After it, the verdict alone counts,
-	// because the endpoint may have no check, or only agents may check it.
-	firstProbeWithin = time.Minute
-)
+// othersWithin is how long an endpoint that works waits for the others, so that usually one event ends all drains.
+const othersWithin = 20 * time.Second
 
 // Return ends the drains of Leave, each when its endpoint has passed a new check. The verdict is not enough: two nodes
 // have no leader while one of them reboots, so the verdict from before the shutdown still stands. An endpoint that
@@ -39,7 +34,7 @@ func (s Server) Return(ctx context.Context) error {
 }
 
 func (s Server) endAllDrains(ctx context.Context) error {
-	r := &returning{Server: s, seen: map[rota.EndpointID]firstSight{}}
+	r := &returning{Server: s, probes: await.Probes{Client: s.Client}, seen: map[rota.EndpointID]time.Time{}}
 	for {
 		if err := s.retry(ctx, drainLasts, r.step); err != nil {
 			return err
@@ -56,15 +51,10 @@ func (s Server) endAllDrains(ctx context.Context) error {
 // returning is what Return remembers between its requests.
 type returning struct {
 	Server
-	seen        map[rota.EndpointID]firstSight
-	firstWorked time.Time // when the first drained endpoint was found to work
-	isOver      bool      // no drain is left
-}
-
-// firstSight is how Return first found a drained endpoint.
-type firstSight struct {
-	at     time.Time
-	atNode time.Time // the same moment by the clock of the node
+	probes      await.Probes
+	seen        map[rota.EndpointID]time.Time // when each drained endpoint was first found
+	firstWorked time.Time                     // when the first drained endpoint was found to work
+	isOver      bool                          // no drain is left
 }
 
 // step ends the drains that can end now.
@@ -96,14 +86,14 @@ func (r *returning) step(ctx context.Context) error {
 		r.firstWorked = time.Now()
 	}
 	if time.Since(r.firstWorked) < othersWithin {
-		return nil
+		return r.probes.Ask(ctx, drained)
 	}
 	for _, e := range working {
 		if err := r.endDrains(ctx, await.EndpointID(e).String(), e); err != nil {
 			return err
 		}
 	}
-	return nil
+	return r.probes.Ask(ctx, drained)
 }
 
 // drainedEndpoints returns the endpoints of the server that have a drain from a reboot.
@@ -140,16 +130,16 @@ func (r *returning) drainedEndpoints(ctx context.Context) ([]status.EndpointView
 func (r *returning) works(e status.EndpointView) bool {
 	first, isKnown := r.seen[await.EndpointID(e)]
 	if !isKnown {
-		first = firstSight{at: time.Now(), atNode: r.Client.AfterLastReply()}
+		first = time.Now()
 		r.seen[await.EndpointID(e)] = first
 	}
 	if e.Verdict != rota.Up {
 		return false
 	}
-	if isUnprobed(e) {
-		return time.Since(first.at) >= firstProbeWithin
+	if isUnprobed(e) { // an older node says so also before its first probe
+		return time.Since(first) >= await.ResultWithin
 	}
-	return progress.PassedSince(e.Passed, first.atNode).Done
+	return r.probes.Step(e).Done
 }
 
 func isUnprobed(e status.EndpointView) bool { return !progress.IsProbed(e) }
@@ -162,7 +152,8 @@ func (r *returning) endDrains(ctx context.Context, match string, working ...stat
 		return fmt.Errorf("could not end the drain of %s: %w", match, err)
 	}
 	evidence := " passes its checks"
-	if slices.ContainsFunc(working, isUnprobed) {
+	isUnconfirmed := func(e status.EndpointView) bool { return r.probes.Step(e).NotTried != "" }
+	if slices.ContainsFunc(working, isUnconfirmed) {
 		evidence = " counts as up without a new check by this node"
 	}
 	r.Tell(match + evidence + ", and its drain from the reboot has ended")

@@ -1,0 +1,114 @@
+package await
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/progress"
+	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/immutable"
+)
+
+// The node does not pace probes on request, and many names may share a server with a rate limit.
+const (
+	// probePause is the time between two requests, whatever their names.
+	probePause = time.Second
+	// pausesPerRound limits the sum of these pauses. It is twice the default interval, so that the requests stay
+	// slower than the regular probes.
+	pausesPerRound = 20 * time.Second
+	// repeatAfter is the least time between two requests for the same endpoint.
+	repeatAfter = 5 * time.Second
+)
+
+// ResultWithin is the wait for a probe that has a result. After it, the verdict alone counts, because the node may never
+// get a result, as with a page that is always slow.
+const ResultWithin = time.Minute
+
+// PassingQuery asks the node to probe an endpoint now.
+func PassingQuery(e status.EndpointView) url.Values {
+	return url.Values{"name": {e.Service}, "endpoint": {e.AnsweredAs()}, "goal": {"passing"}}
+}
+
+// Probes confirms the verdict up by probes on request, because a verdict may be older than the restart of a server.
+// Regular probes would not do: they may be minutes apart, and behind a redirect they ask only one of the two ports.
+type Probes struct {
+	Client *client.Client
+
+	began   time.Time // the first request
+	replies map[rota.EndpointID]probeReply
+}
+
+type probeReply struct {
+	step progress.Step
+	at   time.Time
+}
+
+// Step waits while an endpoint is up only by a verdict that no probe has confirmed. If it is done without a probe that
+// has passed, NotTried says why.
+func (p *Probes) Step(e status.EndpointView) progress.Step {
+	if e.Verdict != rota.Up || !progress.IsProbed(e) {
+		return progress.Step{Done: true, Text: "there is nothing to confirm", NotTried: "this node has not probed it"}
+	}
+	if reply, isKnown := p.replies[EndpointID(e)]; isKnown {
+		return reply.step
+	}
+	return progress.Waiting("waiting for a new probe")
+}
+
+// Ask has the node probe the endpoints that are not confirmed, one after the other. List the endpoints again before
+// calling Step, because the node leaves out a check that has gone down meanwhile.
+func (p *Probes) Ask(ctx context.Context, endpoints []status.EndpointView) error {
+	if p.replies == nil {
+		p.began, p.replies = time.Now(), map[rota.EndpointID]probeReply{}
+	}
+	for _, e := range endpoints {
+		if e.Verdict != rota.Up {
+			delete(p.replies, EndpointID(e))
+		}
+	}
+	due := immutable.Filter(endpoints, func(e status.EndpointView) bool {
+		return !p.Step(e).Done && time.Since(p.replies[EndpointID(e)].at) >= repeatAfter
+	})
+	for i, e := range due {
+		if i > 0 {
+			if err := clock.Pause(ctx, min(probePause, pausesPerRound/time.Duration(len(due))), nil); err != nil {
+				return err
+			}
+		}
+		step, err := p.request(ctx, e)
+		if err != nil {
+			return err
+		}
+		p.replies[EndpointID(e)] = probeReply{step: step, at: time.Now()}
+	}
+	return nil
+}
+
+// request asks for one probe of each check of an endpoint.
+func (p *Probes) request(ctx context.Context, e status.EndpointView) (progress.Step, error) {
+	var reply api.Progress
+	err := p.Client.GetThroughRestart(ctx, api.ProgressPath, PassingQuery(e), &reply)
+	refusal, isRefused := errors.AsType[*client.Problem](err)
+	cannotProbe := isRefused && (refusal.Status == http.StatusNotFound || refusal.Status == http.StatusUnprocessableEntity)
+	switch {
+	case cannotProbe:
+		reply.NotTried = err.Error()
+	case err != nil:
+		return progress.Step{}, err
+	case !reply.Done:
+		return progress.Waiting("not up yet: %s", reply.Text), nil
+	case reply.NotTried == "":
+		return progress.Reached("it has passed a new probe"), nil
+	}
+	if time.Since(p.began) < ResultWithin {
+		return progress.Waiting("waiting for a probe with a result: %s", reply.NotTried), nil
+	}
+	return progress.Step{Done: true, Text: "it counts as up without a new check", NotTried: reply.NotTried}, nil
+}
