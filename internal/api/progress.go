@@ -360,11 +360,11 @@ func (r *progressReader) passing(
 		return progress.Step{}, err
 	}
 	step := progress.Reached("no check fails")
-	for i, p := range probes {
+	for _, p := range probes {
 		if p.Status == rota.Down {
 			return progress.Waiting("%s", p.Reason), nil
 		}
-		step.NotTried = cmp.Or(step.NotTried, progress.MissingResult(p.Probe, targets[i].Check.Timeout))
+		step.NotTried = cmp.Or(step.NotTried, progress.MissingResult(p.Probe))
 	}
 	return step, nil
 }

@@ -728,6 +728,9 @@ func TestRedirectToHTTPS(t *testing.T) {
 					t.Errorf("got %s with %d connections to port 443, want %s with %d", got, dials, c.want, c.dials)
 				}
 				seen := trace.Evidence()
+				if seen.PageWasSilent != (c.page == "silent") {
+					t.Errorf("PageWasSilent is %v", seen.PageWasSilent)
+				}
 				if isBlind := c.want == passes && !c.sawHTTPS; seen.SawHTTPS != c.sawHTTPS || (seen.Redirect != "") != isBlind {
 					t.Errorf("the evidence is %+v", seen)
 				}

@@ -45,6 +45,7 @@ func (t *Trace) Evidence() readiness.Probe {
 	return readiness.Probe{
 		Last: t.Observation, HTTPStatus: t.httpStatus,
 		Redirect: t.redirect, SawHTTPS: t.sawHTTPS, Unexamined: t.unexamined, Certificate: t.certificate,
+		PageWasSilent: t.page == pageSilent,
 	}
 }
 

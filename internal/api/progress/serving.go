@@ -2,7 +2,6 @@ package progress
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -36,13 +35,12 @@ func IsProbed(e status.EndpointView) bool {
 
 // MissingResult says why a probe on request that has not failed is no sign of a working application, or returns "".
 // A check for which the node has no permission does not count, because waiting would not change that.
-func MissingResult(p status.Probe, timeout time.Duration) string {
+func MissingResult(p status.Probe) string {
 	if p.Status == rota.Unknown && p.Class != rota.ClassPermission {
 		return cmp.Or(p.Reason, "the result is unknown")
 	}
 	// A silent page behind a redirect passes, because a single probe cannot tell it from a slow page.
-	isLongWaitForPage := func(s rota.ProbeStep) bool { return s.Name == "https" && s.Took >= timeout/2 }
-	if !p.Evidence.SawHTTPS && slices.ContainsFunc(p.Steps, isLongWaitForPage) {
+	if p.Evidence.PageWasSilent {
 		return "the page behind the redirect to https did not arrive in time"
 	}
 	return ""

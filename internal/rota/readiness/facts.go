@@ -86,6 +86,9 @@ type Probe struct {
 	// then describes that second response.
 	SawHTTPS bool
 
+	// PageWasSilent says that the https page behind a redirect has not answered. Only a single probe sets it.
+	PageWasSilent bool
+
 	// Unexamined says which part of the check the last successful probe could not apply, as a sentence without a final
 	// period. An example is body_not with a page that is longer than max_body.
 	Unexamined string
