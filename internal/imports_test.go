@@ -234,7 +234,7 @@ const secretVariablesFile = "internal/util/text/hide_variables.go"
 func TestDecisionsHideNoText(t *testing.T) {
 	forOutput := []string{"internal/rota/explain", "internal/rota/readiness", "internal/rota/reportwire"}
 	hiding := []string{
-		"Hide", "HideCheckName", "HideHeader", "HidePath", "HideVariables", "VariablesIn",
+		"Hide", "HideCheckName", "HideHeader", "HidePath", "HideVariables", "SecretsOfVariables", "VariablesIn",
 		"Question", "Secrets", "Shown", "ShownName",
 	}
 	files, fset := source(t)

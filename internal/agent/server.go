@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"mime"
 	"net/http"
-	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -55,8 +54,8 @@ type encodedTargets struct {
 	targets         []rota.Target
 	fingerprint     string
 	lazyFingerprint string
-	json            []byte   // the targets in JSON
-	variables       []string // see targetsResponse.Variables
+	json            []byte              // the targets in JSON
+	variables       map[string][]string // see targetsResponse.Variables
 }
 
 // NewServer returns a Server. Missing options are an error.
@@ -140,16 +139,18 @@ func (s *Server) currentTargets() *encodedTargets {
 	return t
 }
 
-// secretVariablesIn returns the values of secret variables that the targets contain. Agents must not learn other
-// values, such as a token that was replaced.
-func secretVariablesIn(targets []rota.Target) (values []string) {
+// secretVariablesIn returns the values of secret variables by the text that contains them. Agents must not learn
+// other values, such as a token that was replaced.
+func secretVariablesIn(targets []rota.Target) map[string][]string {
+	byText := map[string][]string{}
 	for _, target := range targets {
 		for _, checkText := range target.Check.Texts() {
-			values = append(values, text.VariablesIn(*checkText)...)
+			if values := text.VariablesIn(*checkText); len(values) > 0 {
+				byText[*checkText] = values
+			}
 		}
 	}
-	slices.Sort(values)
-	return slices.Compact(values)
+	return byText
 }
 
 // lazyFingerprint returns the fingerprint of what targets have besides their ids: Lazy, OwnProbes and Measures. It is

@@ -33,9 +33,9 @@ type targetsResponse struct {
 	Nodes           []string          `json:"nodes,omitempty"`
 	Targets         []rota.Target     `json:"targets,omitempty"`
 
-	// Variables has the parts of the targets that came from variables with a secret's name, so that the agent's log
-	// hides them too.
-	Variables []string `json:"variables,omitempty"`
+	// Variables has the values that each text of a target got from variables with a secret's name, so that the
+	// agent's log hides them too.
+	Variables map[string][]string `json:"variables,omitempty"`
 }
 
 // HTTPUpstream is the Upstream for a node.
@@ -96,8 +96,16 @@ func (u *HTTPUpstream) Targets(ctx context.Context, known TargetList) (TargetLis
 	if b.TrustVersion != "" && u.TrustVersion != nil && b.TrustVersion != u.TrustVersion() {
 		u.UpdateTrust(ctx, u.Base)
 	}
-	for _, value := range b.Variables {
-		text.RememberVariable(value, value)
+	for checkText, values := range b.Variables {
+		text.RememberText(checkText, values...)
+	}
+	for _, target := range b.Targets { // Their other texts stay visible.
+		if target.Check == nil {
+			continue
+		}
+		for _, checkText := range target.Check.Texts() {
+			text.RememberText(*checkText)
+		}
 	}
 	t := TargetList{Fingerprint: b.Fingerprint, LazyFingerprint: b.LazyFingerprint, Leader: b.Leader}
 	if b.Fingerprint == known.Fingerprint && b.Targets == nil {

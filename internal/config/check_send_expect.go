@@ -251,14 +251,16 @@ func tells(s string) bool {
 // rememberVariables keeps the values of secret variables out of all output of this process. written are nodes from which
 // the check was read.
 func rememberVariables(c *rota.Check, written ...*syntax.Node) {
+	var values []string
 	for _, top := range written {
 		top.Walk(func(n *syntax.Node) {
 			for _, variable := range n.SecretVariables {
-				for _, t := range c.Texts() {
-					text.RememberVariable(variable.Value.Reveal(), *t)
-				}
+				values = append(values, variable.Value.Reveal())
 			}
 		})
+	}
+	for _, t := range c.Texts() {
+		text.RememberText(*t, values...)
 	}
 }
 

@@ -240,7 +240,7 @@ func (c *Check) Texts() []*string {
 func (c *Check) Secrets() []string {
 	out := c.EvidentSecrets()
 	for _, t := range c.Texts() {
-		out = append(out, text.VariablesIn(*t)...)
+		out = append(out, text.SecretsOfVariables(*t)...)
 	}
 	return out
 }

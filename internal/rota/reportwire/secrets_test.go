@@ -15,7 +15,7 @@ func TestUnpackedReasonsHideSecretVariables(t *testing.T) {
 		return failedAt(i, rota.ClassBody, `body has "wrong code marigold", which body_not excludes`)
 	})
 	packed := packAs(table, report, Plain)
-	text.RememberVariable("marigold", "/health/marigold")
+	text.RememberText("/health/marigold", "marigold")
 
 	got := mustUnpack(t, new(Unpacker), table, packed, statetest.Epoch).Opinions[0].Reason
 	if want := `body has "wrong code ***", which body_not excludes`; got != want {

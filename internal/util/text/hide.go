@@ -243,10 +243,13 @@ func hideURL(text string) (shown string, size int) {
 			end = blank(text, max(end, from))
 		}
 	}
-	rest := HideVariables(text[from:end])            // first, because a value may end like a sentence
-	url := strings.TrimRight(rest, ".,:;!)]}'\"<>`") // punctuation of the sentence
-	return shown + HidePath(url) + rest[len(url):], end
+	rest := hideVariablesInSentence(text[from:end]) // first, because a value may end like a sentence
+	url := strings.TrimRight(rest, punctuation)
+	return shown + eachPiece(url, hidePiece) + rest[len(url):], end
 }
+
+// punctuation has the characters of a sentence that may follow a URL without a blank.
+const punctuation = ".,:;!)]}'\"<>`"
 
 // quotedPrefix returns the value of the quoted text at the start of s, and its size in s. That is 0 unless it is quoted as in an id.
 func quotedPrefix(s string) (value string, size int) {

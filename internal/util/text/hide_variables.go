@@ -7,55 +7,111 @@ import (
 )
 
 // This file hides the values of variables such as ${HEALTH_TOKEN}. Only the name of the variable says that its value
-// is secret, and the id of a target has only the value. The process therefore remembers the values that its
-// configuration has put into checks.
+// is secret, and the id of a target has only the value. The process therefore remembers the texts of its checks, and
+// the values that each text got from variables. In such a text it hides only these values. Any other text, such as a
+// reason or the path of an earlier configuration, is searched for all long values.
 
 // secretVariables are never forgotten, because events and incidents still name a check after a reload has removed it.
-var secretVariables struct {
+var secretVariables = struct {
 	sync.RWMutex
-	values []string // the longest first, because one value may be a part of another
-}
+	byText map[string][]string // the keys lack the first slash; a text without variables has no values
+	long   []string            // the values that are long enough to search for, without the first slash
+}{byText: map[string][]string{}}
 
-// RememberVariable hides the value of a variable from now on, if it is a part of whole, which is one text of a check.
-// A short value occurs in many other texts, so the whole text takes its place.
-func RememberVariable(value, whole string) {
-	if value == "" || !strings.Contains(whole, value) {
+// withoutSlash removes the first slash, because a hidden path still begins with a slash.
+func withoutSlash(s string) string { return strings.TrimPrefix(s, "/") }
+
+// RememberText notes one text of a check, and hides those values of variables from now on that are a part of it.
+func RememberText(whole string, variables ...string) {
+	key := withoutSlash(whole)
+	if key == "" {
 		return
-	}
-	secret := strings.TrimPrefix(value, "/") // a hidden path still begins with a slash
-	if len(secret) < MinSecret {
-		secret = strings.TrimPrefix(whole, "/")
 	}
 	known := &secretVariables
 	known.Lock()
 	defer known.Unlock()
-	if secret == "" || slices.Contains(known.values, secret) {
-		return
+	values := known.byText[key]
+	for _, value := range variables {
+		if value == "" || !strings.Contains(whole, value) || slices.Contains(values, value) {
+			continue
+		}
+		value = strings.Clone(value)
+		values = append(values, value)
+		if secret := withoutSlash(value); len(secret) >= MinSecret && !slices.Contains(known.long, secret) {
+			known.long = append(known.long, secret)
+		}
 	}
-	known.values = append(known.values, strings.Clone(secret))
-	slices.SortStableFunc(known.values, func(a, b string) int { return len(b) - len(a) })
+	known.byText[strings.Clone(key)] = values
 }
 
-// VariablesIn returns the remembered values that a text of a check contains, the longest first. A short value counts
-// only if it is the whole text.
-func VariablesIn(text string) (values []string) {
-	whole := strings.TrimPrefix(text, "/")
+// rememberedVariables returns the values that a text got from variables, and whether RememberText has seen the text.
+func rememberedVariables(text string) (values []string, isKnown bool) {
 	secretVariables.RLock()
 	defer secretVariables.RUnlock()
-	for _, value := range secretVariables.values {
-		isPart := len(value) >= MinSecret && strings.Contains(text, value)
-		if isPart || value == whole {
+	values, isKnown = secretVariables.byText[withoutSlash(text)]
+	return slices.Clone(values), isKnown
+}
+
+// VariablesIn returns the values of variables that a text contains.
+func VariablesIn(text string) []string {
+	values, isKnown := rememberedVariables(text)
+	if isKnown {
+		return values
+	}
+	secretVariables.RLock()
+	defer secretVariables.RUnlock()
+	for _, value := range secretVariables.long {
+		if strings.Contains(text, value) {
 			values = append(values, value)
 		}
 	}
 	return values
 }
 
+// SecretsOfVariables returns the parts of a text that HideVariables hides, the longest first, because one part may
+// contain another. A short value may also occur by chance, so the whole text takes its place.
+func SecretsOfVariables(text string) []string {
+	secrets := VariablesIn(text)
+	for i, value := range secrets {
+		if secrets[i] = withoutSlash(value); len(secrets[i]) < MinSecret {
+			secrets[i] = withoutSlash(text)
+		}
+	}
+	if _, isKnown := rememberedVariables(text); !isKnown {
+		secrets = append(secrets, secretsOfQuotedTexts(text)...)
+	}
+	slices.SortStableFunc(secrets, func(a, b string) int { return len(b) - len(a) })
+	return secrets
+}
+
+// secretsOfQuotedTexts finds the texts of checks that a reason quotes, or that stand before the fragment of a URL.
+func secretsOfQuotedTexts(text string) (secrets []string) {
+	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '"' || r == '#' }) {
+		if _, isKnown := rememberedVariables(part); isKnown {
+			secrets = append(secrets, SecretsOfVariables(part)...)
+		}
+	}
+	return secrets
+}
+
 // HideVariables returns a text of a check, or a reason that may quote it, without the remembered values. Hide does not
 // apply it to other text, where the same word may be the name of a service.
 func HideVariables(text string) string {
-	for _, value := range VariablesIn(text) {
-		text = strings.ReplaceAll(text, value, Hidden)
+	for _, secret := range SecretsOfVariables(text) {
+		text = strings.ReplaceAll(text, secret, Hidden)
 	}
 	return text
+}
+
+// hideVariablesInSentence is HideVariables for a path that the punctuation of a sentence may follow. The path itself may
+// end with such characters too.
+func hideVariablesInSentence(path string) string {
+	const maxPunctuation = 8 // limits the work for a text that a server has sent
+	shortest := max(len(strings.TrimRight(path, punctuation)), len(path)-maxPunctuation)
+	for end := len(path); end >= shortest; end-- {
+		if _, isKnown := rememberedVariables(path[:end]); isKnown {
+			return HideVariables(path[:end]) + path[end:]
+		}
+	}
+	return HideVariables(path)
 }
