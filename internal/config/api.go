@@ -129,7 +129,7 @@ func readAPI(in *input, n, cluster *syntax.Node) API {
 		a.Anonymous = AnonymousMetrics
 	}
 	if a.Anonymous == AnonymousRead && isLoopback(a.Listen) {
-		in.Warn(anonymous.At, "write anonymous: local, unless you want that", "api: with anonymous: read, everybody who reaches a proxy on this machine may read, although rota listens on loopback")
+		in.Warn(anonymous.At, "remove the key anonymous, unless you want that", "api: with anonymous: read, everybody who reaches a proxy on this machine may read, although rota listens on loopback")
 	}
 	if a.TokensInClear() && n.Get("tls") == nil {
 		hint := "add tls: auto, and rota makes a certificate"

@@ -93,6 +93,14 @@ func TestAnonymous(t *testing.T) {
 	}
 }
 
+// The value local would be no cure, because the visitors of a proxy can look local.
+func TestAnonymousReadOnLoopbackAdvisesTheDefault(t *testing.T) {
+	warnings := parse(t, `api: {dashboard: {anonymous: read}}`).Warnings
+	if !strings.Contains(fmt.Sprint(warnings), "remove the key anonymous") {
+		t.Errorf("the warnings are %+v", warnings)
+	}
+}
+
 func TestAPIProxy(t *testing.T) {
 	const file = `api: {listen: ":8080", proxy: {secret: {file: proxy.key}, user: X-Email, roles: {x-team: admin, "*": viewer}}}`
 	c := parse(t, file, apiProxyFiles)

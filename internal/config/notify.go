@@ -250,10 +250,20 @@ func readWebhookURL(in *input, n *syntax.Node) Secret {
 // hiddenURLNode writes a URL without what may be a token. A comparison still notices another token.
 func hiddenURLNode(u Secret) *yaml.Node { return markSecret(valueNode(shownURL(u.Reveal())), u) }
 
+// errHiddenURL is errHidden for a key that accepts no reference such as {file: PATH}.
+var errHiddenURL = errors.New("has " + hidden + ", which is written where a secret was hidden: " +
+	"write the real URL, or a variable such as ${WEBHOOK_URL}")
+
 // webhookURL is the URL of a publisher that may have a token in its path.
 func webhookURL() scalar {
 	u := webURL
-	u.secret, u.parse = true, webhookTarget
+	u.secret = true
+	u.parse = func(s string) error {
+		if strings.Contains(s, hidden) {
+			return errHiddenURL
+		}
+		return webhookTarget(s)
+	}
 	return u
 }
 

@@ -123,6 +123,36 @@ func TestSecretVariableHidesNothingElse(t *testing.T) {
 	}
 }
 
+func TestSecretVariableLeavesOtherChecksVisible(t *testing.T) {
+	const file = `dns: {zones: {example.org: {ns: [ns.example.net]}}}
+services:
+  a.example.org: {endpoints: [192.0.2.1], check: {type: http, path: /peony-z}}
+  b.example.org: {endpoints: [192.0.2.1], check: {type: http, path: "${AUTH_PATH}"}}
+  c.example.org: {endpoints: [192.0.2.1], check: "http://{}/peony-/v1"}
+  d.example.org: {endpoints: [192.0.2.1], check: {type: tcp, port: 1, expect: "code ${PIN_TOKEN}"}}`
+	c := parseWithVariables(t, file, "AUTH_PATH", "/peony-", "PIN_TOKEN", "8642")
+	if out := string(c.Effective()); !strings.Contains(out, "/peony-z") || !strings.Contains(out, "/peony-/v1") {
+		t.Errorf("the effective configuration is\n%s", out)
+	}
+	for path, want := range map[string]string{
+		"/peony-z":    "/peony-z",
+		"/peony-/v1":  "/peony-/v1",
+		"/peony-":     "/***",
+		"/old/peony-": "/old/***", // as in an event of an earlier configuration
+	} {
+		const sentence = "down (http://192.0.2.1:80%s)."
+		if got := text.Hide(fmt.Sprintf(sentence, path)); got != fmt.Sprintf(sentence, want) {
+			t.Errorf("%s is shown as: %s", path, got)
+		}
+	}
+	if got := firstTarget(c).Check.Secrets(); len(got) > 0 {
+		t.Errorf("a check without variables searches its answers for %q", got)
+	}
+	if got := text.HideVariables(`the answer lacks "code 8642"`); got != `the answer lacks "***"` {
+		t.Errorf("a reason is shown as: %s", got)
+	}
+}
+
 func TestPathOfAWebhookPublisherIsHidden(t *testing.T) {
 	const file = `publish:
   hook: {type: webhook, url: "https://hooks.example.org/crocus-old", secret: ` + secret64 + `}
@@ -134,8 +164,13 @@ func TestPathOfAWebhookPublisherIsHidden(t *testing.T) {
 			t.Errorf("want %q and no path of the webhook in\n%s", want, out)
 		}
 	}
-	if got := said(problems(t, strings.Replace(file, "crocus-old", "***", 1))); !strings.Contains(got, errHidden.Error()) {
+	if got := said(problems(t, strings.Replace(file, "crocus-old", "***", 1))); !strings.Contains(got, "${WEBHOOK_URL}") {
 		t.Errorf("a hidden path is refused with: %s", got)
+	}
+	const url = "https://hooks.example.org/crocus-old"
+	advised := parseWithVariables(t, strings.Replace(file, url, "${WEBHOOK_URL}", 1), "WEBHOOK_URL", url)
+	if got := string(advised.Effective()); got != string(old.Effective()) {
+		t.Errorf("with the advised variable, the configuration is\n%s", got)
 	}
 	if got := fmt.Sprint(problems(t, strings.Replace(file, "https://hooks", "http://hooks", 1))); strings.Contains(got, "crocus") {
 		t.Errorf("an error shows the path: %s", got)
