@@ -192,7 +192,9 @@ func (d desire) ownershipRecord(k rota.Key, have index) (ownershipRecord, error)
 		c.set = rota.RRset{Name: key.Name, Type: key.Type}
 	}
 	// The DNS refuses to change a record with a star, so that record counts only until rota has written its own.
-	if starred, ok := d.registry.keyWithStar(k); ok && len(c.set.Data) == 0 && len(have[starred].Data) > 0 {
+	// It does not count for an empty RRset, because rota removes its own record together with the data.
+	hasUnclaimedData := len(c.set.Data) == 0 && len(have[k].Data) > 0
+	if starred, ok := d.registry.keyWithStar(k); ok && hasUnclaimedData && len(have[starred].Data) > 0 {
 		c.source = starred
 	}
 	var readable bool

@@ -113,6 +113,34 @@ func TestOwnershipRecordWithAStar(t *testing.T) {
 	}
 }
 
+// The former owner's record with the star stays for ever, but rota removes its own record during a fallback.
+func TestImportedWildcardReturnsFromItsFallback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const wildcard = "*.apps.example.test."
+		f := newFake(t)
+		f.caps.RefusesStarInLabel = true
+		f.put(wildcard, rota.TypeA, "192.0.2.9")
+		f.put("_rota.a-"+wildcard, rota.TypeTXT, labels{labelOwner: "other"}.text())
+		w := publishtest.NewSource(t, publishtest.WithFallback(publishtest.Service(wildcard, "192.0.2.1")))
+		expect := func(when string, addresses ...string) {
+			t.Helper()
+			time.Sleep(time.Hour)
+			if !slices.Equal(f.data(wildcard, rota.TypeA), addresses) {
+				t.Fatalf("%s, the zone has\n%s", when, f.dump())
+			}
+		}
+		w.Up("192.0.2.1")
+		run(t, registered(w, f), 1)
+		expect("before the import", "192.0.2.9")
+		w.Order(state.Instruction{Verb: state.VerbImport, From: "other"})
+		expect("after the import", "192.0.2.1")
+		w.Down("192.0.2.1")
+		expect("during the fallback")
+		w.Up("192.0.2.1")
+		expect("after the return", "192.0.2.1")
+	})
+}
+
 func TestLabels(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{`"heritage=external-dns,external-dns/owner=me,external-dns/resource=ingress/default/x"`, "me"},
