@@ -36,6 +36,7 @@ const ownAddressesEvery = time.Minute
 // again; checks continue meanwhile.
 func (a *registrar) run(ctx context.Context) error {
 	var last []netip.Addr
+	var lastNotes []string
 	var due time.Time
 	failures := 0
 	for {
@@ -52,8 +53,11 @@ func (a *registrar) run(ctx context.Context) error {
 					a.log.Info("registered", "host", reply.Host, "service", reply.Service.Short(), "addresses", fmt.Sprint(reply.Addresses), "expires", reply.Expires)
 				}
 				for _, note := range reply.Notes {
-					a.log.Warn("the node has a note about this host", "host", reply.Host, "note", text.Clean(note))
+					if !slices.Contains(lastNotes, note) {
+						a.log.Warn("the node has a note about this host", "host", reply.Host, "note", text.Clean(note))
+					}
 				}
+				lastNotes = reply.Notes
 			}
 		}
 		if ctx.Err() != nil {
