@@ -104,7 +104,11 @@ func refusedHostTroubles(publishers []*publish.Publisher) (out []rota.Trouble) {
 func namesOf(waits []publish.Wait) string {
 	var names []string
 	for _, wait := range waits {
-		names = append(names, wait.Subject())
+		name := wait.Subject()
+		if wait.Family != 0 {
+			name += " (its other address family still fails over)"
+		}
+		names = append(names, name)
 	}
 	return humanize.Listed(names)
 }
