@@ -1,0 +1,12 @@
+package levels_test
+
+import (
+	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/peers"
+)
+
+func TestMain(m *testing.M) {
+	peers.Offline()
+	m.Run()
+}
