@@ -25,7 +25,7 @@ var ownSentences = []exception{
 		},
 	},
 	{
-		"Votes and reports from before format 13 have their cause only in words.",
+		"Stored votes from before format 13 have their cause only in words.",
 		[]string{"rota/stored_votes.go:CauseFromWords"},
 	},
 	{

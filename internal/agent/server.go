@@ -212,7 +212,7 @@ func (s *Server) targets(w http.ResponseWriter, r *http.Request, name string) *R
 		}
 		nodes := s.o.Nodes()
 		head, err := json.Marshal(targetsResponse{
-			Fingerprint: t.fingerprint, LazyFingerprint: t.lazyFingerprint, Leader: lead, TrustVersion: nodeTrust, ReportFormat: reportwire.Compact,
+			Fingerprint: t.fingerprint, LazyFingerprint: t.lazyFingerprint, Leader: lead, TrustVersion: nodeTrust,
 			Nodes: nodes[:min(len(nodes), maxNodes)], Variables: t.variables,
 		})
 		if err != nil {

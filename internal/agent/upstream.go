@@ -25,13 +25,12 @@ const (
 
 // targetsResponse is the answer to GET /v1/targets.
 type targetsResponse struct {
-	Fingerprint     string            `json:"fingerprint"`
-	LazyFingerprint string            `json:"pace,omitempty"` // of the lazy targets
-	Leader          string            `json:"lead"`
-	TrustVersion    string            `json:"trust,omitempty"`         // an id of the certificates that the node trusts
-	ReportFormat    reportwire.Format `json:"report_format,omitempty"` // without it, an agent of a33e1a64 sends no compact reports
-	Nodes           []string          `json:"nodes,omitempty"`
-	Targets         []rota.Target     `json:"targets,omitempty"`
+	Fingerprint     string        `json:"fingerprint"`
+	LazyFingerprint string        `json:"pace,omitempty"` // of the lazy targets
+	Leader          string        `json:"lead"`
+	TrustVersion    string        `json:"trust,omitempty"` // an id of the certificates that the node trusts
+	Nodes           []string      `json:"nodes,omitempty"`
+	Targets         []rota.Target `json:"targets,omitempty"`
 
 	// Variables has the values that each text of a target got from variables with a secret's name, so that the
 	// agent's log hides them too.

@@ -13,7 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -107,7 +106,7 @@ func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRe
 	}
 	o.Author = c.Author(req.Author)
 	hasNoEnd := req.For == "" && !req.Reboot
-	o.EndsWithServer = hasNoEnd && o.Action.IsAbsence() && feature.OrdersEndWithServer.In(v.State.Format())
+	o.EndsWithServer = hasNoEnd && o.Action.IsAbsence()
 	if slices.Contains([]string{rota.PlannedAuthor, rota.FailoverAuthor, RebootAuthor}, o.Author) {
 		return e, problem(http.StatusUnprocessableEntity, "author %q: rota uses this name for its own overrides; choose another", o.Author)
 	}

@@ -144,9 +144,8 @@ type StallWatch struct {
 	commits  progress
 }
 
-// Check returns the start of the stall, or zero. Call it about once a second. It waits for nothing. leaderStuck says that
-// the leader has answered with Status.Stuck: an older one sends no LeaderStall.
-func (w *StallWatch) Check(n *Node, leaderStuck bool) time.Time {
+// Check returns the start of the stall, or zero. Call it about once a second. It waits for nothing.
+func (w *StallWatch) Check(n *Node) time.Time {
 	s, now := n.Status(), time.Now()
 	if s.Unwritten || s.Term != w.term {
 		w.unstable, w.term = now, s.Term
@@ -164,7 +163,7 @@ func (w *StallWatch) Check(n *Node, leaderStuck bool) time.Time {
 		return time.Time{}
 	case hanging != nil:
 		lasted = now.Sub(*hanging)
-	case s.Stuck, leaderStuck, n.transfers.stall.current().Stuck:
+	case s.Stuck, n.transfers.stall.current().Stuck:
 		lasted = stalledChecks * checkInterval
 	case !s.StaleSince.IsZero():
 		lasted = min(now.Sub(s.StaleSince), noticed) // after a change of roles it can be as old as the last event

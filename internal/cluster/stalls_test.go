@@ -295,7 +295,7 @@ func TestStallBeginsWhenAnIdleLeaderIsLost(t *testing.T) {
 			var since time.Time
 			for since.IsZero() && time.Since(lost) < 10*DefaultHeartbeat {
 				time.Sleep(10 * time.Millisecond)
-				since = watch.Check(follower, false)
+				since = watch.Check(follower)
 			}
 			if since.Sub(lost).Abs() > tolerance {
 				m.Errorf("the stall begins %s after the loss of the leader", since.Sub(lost))

@@ -78,7 +78,11 @@ func (f *fsm) checkVersion(name string, format int) error {
 	if format >= requiredFormat(f.state()) {
 		return nil
 	}
-	return fmt.Errorf("%s runs a version of rota that is too old for this cluster: upgrade that node, or remove it", name)
+	advice := "upgrade that node"
+	if format < rota.OldestFormat {
+		advice += " to the release " + rota.ReleaseWithOldestFormat + " first and then to this version"
+	}
+	return fmt.Errorf("%s runs a version of rota that is too old for this cluster: %s, or remove it", name, advice)
 }
 
 // checkMemberVersion is checkVersion by what a member has announced last.

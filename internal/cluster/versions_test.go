@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // A member of an older version is named until it is upgraded. It does not lead, and the format does not fall for it.
@@ -37,7 +38,8 @@ func TestOlderMemberIsRefused(t *testing.T) {
 		want("[]")
 
 		formatOfB.Store(rota.OldestFormat - 1)
-		want("b runs a version of rota that is too old for this cluster: upgrade that node, or remove it")
+		want("b runs a version of rota that is too old for this cluster: " +
+			"upgrade that node to the release a01eecf3 first and then to this version, or remove it")
 		if err := a.Transfer(t.Context(), m.nodes["b"].ID()); err == nil {
 			t.Fatal("the older node leads")
 		}
@@ -45,6 +47,24 @@ func TestOlderMemberIsRefused(t *testing.T) {
 		formatOfB.Store(0) // a member that has announced nothing, such as a dead member, is not called old
 		want("[]")
 	}, "a", "b")
+}
+
+// A node of the oldest supported format needs no other release on its way, even if the cluster has a newer format.
+func TestSupportedNodeIsUpgradedDirectly(t *testing.T) {
+	var f fsm
+	f.view.store(view{state: new(state.State)})
+	if err := f.checkVersion("b", rota.OldestFormat); err != nil {
+		t.Fatal(err)
+	}
+	lead := state.Lead{Node: "a", Term: 1, Format: rota.OldestFormat + 1}
+	raised, err := f.state().Apply(state.Event{Index: 1, Kind: state.EventLead, Lead: &lead})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.view.store(view{state: raised})
+	if err := f.checkVersion("b", rota.OldestFormat); !strings.HasSuffix(fmt.Sprint(err), ": upgrade that node, or remove it") {
+		t.Errorf("the refusal is: %v", err)
+	}
 }
 
 // leadBy makes a node the leader, if another node leads.

@@ -12,7 +12,7 @@
 //   - Services from hosts that register, Kubernetes, files and the API: discover*.go
 //   - Publishers, and the keys that types of publishers and receivers declare: publisher*.go
 //   - Which records belong to rota: ownership.go
-//   - rota's own name server and its zones: dns.go, zone*.go
+//   - rota's own name server and its zones: dns.go, zone*.go, stored_zones.go
 //   - Planned maintenance and notifications: maintenance.go, notify.go
 //   - Secrets, TSIG keys and certificates: secret.go, tsig.go, certificate.go
 //   - Writing a configuration, comparing two, and the JSON Schema: effective.go, changedkeys.go, diff*.go, schema.go

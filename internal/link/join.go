@@ -95,7 +95,6 @@ type joinRequest struct {
 	Name    string `json:"name"`
 	Address string `json:"address,omitempty"`
 	CSR     []byte `json:"csr"`
-	Keyless bool   `json:"keyless,omitempty"` // a33e1a64 refuses a node that does not send it
 }
 
 type joinAnswer struct {
@@ -335,7 +334,6 @@ func Join(ctx context.Context, o JoinOptions) (*Joined, error) {
 		return nil, err
 	}
 	request := joinRequest{Cluster: who.Cluster, Token: o.Token.ID, Secret: o.Token.secret[:], Role: who.Role, ID: who.ID, Name: who.Name, Address: o.Address, CSR: csr}
-	request.Keyless = who.Role == Node
 	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err

@@ -507,7 +507,7 @@ func FuzzJoin(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	good := joinRequest{Cluster: "ourcluster", Token: "abc", Secret: make([]byte, secretSize), Role: Node, ID: "x", Name: "x", Address: "192.0.2.1:1", CSR: csr, Keyless: true}
+	good := joinRequest{Cluster: "ourcluster", Token: "abc", Secret: make([]byte, secretSize), Role: Node, ID: "x", Name: "x", Address: "192.0.2.1:1", CSR: csr}
 	f.Add(must(json.Marshal(good))(f))
 	good.Role, good.Address = Agent, ""
 	f.Add(must(json.Marshal(good))(f))

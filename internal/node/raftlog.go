@@ -134,7 +134,7 @@ func (own *ownLog) detach() {
 func (own *ownLog) stalledSince() time.Time {
 	own.watching.Lock()
 	defer own.watching.Unlock()
-	return own.watch.Check(own.raft, own.members.LeaderStuck())
+	return own.watch.Check(own.raft)
 }
 
 // passOn passes nothing on: raft takes the events to the leader.

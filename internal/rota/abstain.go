@@ -13,7 +13,6 @@ type AbstainCause string
 // The causes.
 const (
 	AbstainUplink     AbstainCause = "uplink"     // its uplink checks fail
-	AbstainFall       AbstainCause = "fall"       // most of its targets failed at once: only older versions abstain for this
 	AbstainResource   AbstainCause = "resource"   // no descriptor, port or memory is left
 	AbstainPermission AbstainCause = "permission" // it has lost a permission that probes need
 	AbstainUnroutable AbstainCause = "unroutable" // it has no route any more
@@ -22,7 +21,7 @@ const (
 )
 
 // AbstainCauses lists them all.
-var AbstainCauses = []AbstainCause{AbstainUplink, AbstainFall, AbstainResource, AbstainPermission, AbstainUnroutable, AbstainStopped, AbstainClock}
+var AbstainCauses = []AbstainCause{AbstainUplink, AbstainResource, AbstainPermission, AbstainUnroutable, AbstainStopped, AbstainClock}
 
 // Abstention says why a vantage abstains. While it abstains, its opinions do not count. The zero value means that it does not.
 type Abstention struct {

@@ -2,7 +2,7 @@ package rota
 
 import "strings"
 
-// CauseFromWords returns the cause of a vote or opinion from before format 13, which had no field for it. The texts are
+// CauseFromWords returns the cause of a stored vote from before format 13, which had no field for it. The texts are
 // those of the old releases, and must stay as they are when today's reasons are reworded.
 func CauseFromWords(class Class, reason string) (cause VoteCause) {
 	if class == ClassTimeout && strings.HasPrefix(reason, "connect:") {

@@ -130,7 +130,8 @@ func TestUpgradeOfAnEarlyRelease(t *testing.T) {
 	e[1].kill()
 	answersWithout(first, e[0], e[1])
 
-	const refusal = " runs a version of rota that is too old for this cluster: upgrade that node, or remove it"
+	const refusal = " runs a version of rota that is too old for this cluster: upgrade that node to the release " +
+		lastRelease + " first"
 	late.launch()
 	c.leader(first, second).awaitTrouble(late.name + refusal)
 	answersWithout(late, e[0], e[1])

@@ -123,15 +123,3 @@ func TestAgentReportsItsSite(t *testing.T) {
 		}
 	})
 }
-
-func TestAgentLearnsFormatOfReports(t *testing.T) {
-	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
-		nodetest.BeginThree(c)
-		creds := nodetest.IssueCertificate(t, c.AwaitLeader(), link.Agent, "berlin", "berlin")
-		for _, m := range c.Nodes {
-			if code, text := nodetest.RawCall(t, creds, m, http.MethodGet, "/v1/targets", nil, nil); !strings.Contains(text, `"report_format":2`) {
-				t.Errorf("%s: %d %s", m.Name, code, text)
-			}
-		}
-	})
-}

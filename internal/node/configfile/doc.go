@@ -42,5 +42,6 @@
 //
 //   - The rule: next.go, upkeep.go, marks.go, zones.go, restart.go
 //   - The loop: keeper.go, reading.go, appending.go, marksfile.go
+//   - What earlier releases have stored: stored_marks.go, stored_zones.go
 //   - What other parts and people see: current.go, log.go
 package configfile

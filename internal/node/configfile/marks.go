@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
@@ -40,14 +39,6 @@ type WaitingEdit struct {
 }
 
 func (m Marks) known() bool { return m.Mark != Mark{} }
-
-// meaningPrefix tells the present kind of state.ConfigHashes.Meaning from that of earlier releases.
-const meaningPrefix = "2:"
-
-// hasEarlierMeaning reports whether an earlier release has stored the marks, with another kind of hash.
-func (m Marks) hasEarlierMeaning() bool {
-	return m.known() && !strings.HasPrefix(m.Meaning, meaningPrefix)
-}
 
 // showEdit reports whether a file differs from the file that the node accepted last.
 func (m Marks) showEdit(f *File) bool {
@@ -124,18 +115,6 @@ func (h *hasher) markOf(cfg *config.Config) (Mark, error) {
 	mark.Quorum = fmt.Sprintf("written=%t", rest.Quorum.Written)
 	mark.Zones, mark.Records = zonesHashes(cfg.DNS)
 	return mark, nil
-}
-
-// earlierMeaning returns state.ConfigHashes.Meaning as earlier releases stored it.
-func earlierMeaning(cfg *config.Config) (string, error) {
-	rest, services := SpecOf(cfg)
-	rest.Vantages = nil
-	meaning, err := json.Marshal(struct {
-		Spec   *rota.Spec
-		Agents []config.Agent
-		Nodes  bool
-	}{new(state.UnmarkedSpec(*state.SpecWith(rest, services))), cfg.Agents, cfg.NodesVote})
-	return hexSum(meaning), err
 }
 
 func hexSum(b []byte) string {

@@ -298,12 +298,6 @@ func (ms *Members) WhyUndecided(s cluster.Status) string {
 	return ""
 }
 
-// LeaderStuck reports whether another node leads, and has said that its events are not stored.
-func (ms *Members) LeaderStuck() bool {
-	m, ok := ms.raft.Leader()
-	return ok && !m.Self && ms.net != nil && ms.net.otherNodes.get(m.ID).isStuck()
-}
-
 // LeaderToFetchFrom returns the leader if its events do not reach the log of this node: the log cannot be written, or the leader answers requests but cannot send any.
 func (ms *Members) LeaderToFetchFrom() (cluster.Member, bool) {
 	s := ms.raft.Status()

@@ -72,7 +72,7 @@ func runVotes(q *sequence) {
 func (q *sequence) recordBallot(b *leader.Ballot) {
 	q.record(b.CompareVantages())
 	for _, id := range q.state.TargetIDs() {
-		q.record(q.state.VotesToStore(b.Count(id).Votes), leader.Recount(q.state.Catalog(), id, b.Votes(id)).Voices)
+		q.record(b.Count(id).Votes, leader.Recount(q.state.Catalog(), id, b.Votes(id)).Voices)
 	}
 }
 

@@ -9,18 +9,9 @@
 // delete its constants with the old rules behind them, and then increase rota.NewestFormat.
 package feature
 
-// Feature is a rule that nodes follow only if all of them know it. Its value is the first format that has it.
+// Feature is a rule that nodes follow only if all of them know it. Its value is the first format that has it. There
+// are no such rules while rota.OldestFormat is the newest format.
 type Feature int
-
-// VoteCauses lets events and snapshots carry rota.Vote.Cause. Before, only the reason of a stored vote tells its cause.
-const VoteCauses Feature = 13
-
-// SecondPrimaries holds back a second primary when the primary fails. A strict failback also prefers the best priority
-// to the endpoint that serves.
-const SecondPrimaries Feature = 13
-
-// OrdersEndWithServer lets overrides carry rota.Override.EndsWithServer, and shortens them when their server has gone.
-const OrdersEndWithServer Feature = 13
 
 // In reports whether a format has the feature.
 func (f Feature) In(format int) bool { return format >= int(f) }

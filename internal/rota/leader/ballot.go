@@ -112,5 +112,5 @@ func (b *Ballot) votesToStore(votes []rota.Vote) []rota.Vote {
 			vote.Since = time.Time{}
 		}
 	}
-	return b.state.VotesToStore(stored)
+	return stored
 }

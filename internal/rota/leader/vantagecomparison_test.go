@@ -96,7 +96,7 @@ func TestJudgeAndCompareVantagesCountLikeVotes(t *testing.T) {
 				want = rota.Draining
 			}
 			v, moved := changed[id]
-			if moved != (want != s.Verdict(id).Status) || moved && (v.Status != want || !slices.Equal(v.Votes, s.VotesToStore(votes))) {
+			if moved != (want != s.Verdict(id).Status) || moved && (v.Status != want || !slices.Equal(v.Votes, votes)) {
 				t.Fatalf("%d up, %d down, was %v: judged %+v", up, down, s.Verdict(id).Status, v)
 			}
 			if up > 0 && down > 0 {

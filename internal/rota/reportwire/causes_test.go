@@ -8,7 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
-func TestOnlyOldReportsHaveCausesInWords(t *testing.T) {
+func TestCausesOfReportsAreNotReadFromWords(t *testing.T) {
 	table := testTable(1)
 	const words = "connect: timed out"
 	reasons := fmt.Appendf(nil, "%c%s%c%s", len(rota.ClassTimeout), rota.ClassTimeout, len(words), words)
@@ -16,7 +16,7 @@ func TestOnlyOldReportsHaveCausesInWords(t *testing.T) {
 		causes []any
 		want   rota.VoteCause
 	}{
-		"a33e1a64":      {nil, rota.CauseConnectTimeout},
+		"no field":      {nil, 0},
 		"no cause":      {[]any{fieldCauses, []byte{0}}, 0},
 		"another cause": {[]any{fieldCauses, []byte{2}}, rota.CauseFoundByOthers},
 	} {

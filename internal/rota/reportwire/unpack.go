@@ -31,7 +31,7 @@ type packed struct {
 	abstain string
 	status  []byte
 	reasons []byte
-	causes  []byte // nil in the reports of releases before format 13
+	causes  []byte
 	details []byte
 	weights []byte
 
@@ -233,13 +233,8 @@ func (p *packed) readReasons() ([]reasonText, error) {
 			return nil, fmt.Errorf("%w: more than %d reasons", ErrReport, maxReasons)
 		}
 		w := reasonText{class: rota.Class(texts[0]), reason: texts[1]}.cleaned()
-		switch position := len(reasons) - 1; {
-		case p.causes == nil:
-			w.cause = rota.CauseFromWords(w.class, w.reason)
-		case position < len(p.causes):
+		if position := len(reasons) - 1; position < len(p.causes) { // a refusal would lose the failure with the report
 			w.cause = rota.VoteCause(p.causes[position])
-		default:
-			return nil, fmt.Errorf("%w: reason %d has no cause", ErrReport, len(reasons))
 		}
 		w.reason = text.HideVariables(w.reason) // the vantage may not know the variables of this node
 		reasons = append(reasons, w)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // dropUnexpected drops the surplus endpoints if more endpoints are up than expect_up allows.
@@ -47,7 +46,7 @@ func (f *family) expectedRank(m *Candidate) int {
 
 // isStrictFailback reports whether a person is ending a strict hold, and has thereby chosen the best priority.
 func (f *family) isStrictFailback() bool {
-	return f.Failback && f.policy.Failback.IsStrict() && feature.SecondPrimaries.In(f.Format)
+	return f.Failback && f.policy.Failback.IsStrict()
 }
 
 // Expectation compares the endpoints of a service with Policy.ExpectUp. Without that key nothing is expected to be down, and nothing is missing.

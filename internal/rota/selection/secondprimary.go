@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // A standby of a database passes the check for the primary in two cases: somebody has just promoted it, or it runs as a
@@ -19,7 +18,7 @@ const switchoverTime = time.Minute
 
 // holdBackSecondPrimaries keeps the second primaries out of the answer while the primary is lost.
 func (c *chooser) holdBackSecondPrimaries() {
-	if !c.service.Policy.HasOnePrimary() || !feature.SecondPrimaries.In(c.Format) {
+	if !c.service.Policy.HasOnePrimary() {
 		return
 	}
 	v4, v6 := c.v4.findPrimary(), c.v6.findPrimary()

@@ -3,10 +3,8 @@ package state
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // Format returns the format that the latest leader has announced. In stored data it may be below rota.OldestFormat, but
@@ -15,30 +13,11 @@ func (s *State) Format() int { return max(s.lead.Format, 1) }
 
 // Format returns the oldest supported format that has everything in the event. See the package feature.
 func (e *Event) Format() int {
-	inBackup := e.Backup != nil && (anyHasCauses(e.Backup.Verdicts) || anyHasCauses(e.Backup.FrozenVerdicts))
-	if anyHasCauses(e.Verdicts) || inBackup {
-		return int(feature.VoteCauses)
-	}
-	inBackup = e.Backup != nil && (anyEndsWithServer(e.Backup.Overrides) || anyEndsWithServer(e.Backup.Weaker))
-	if anyEndsWithServer(e.Overrides) || anyEndsWithServer(e.Ends) || inBackup {
-		return int(feature.OrdersEndWithServer)
-	}
 	format := rota.OldestFormat
 	for i := range e.Following { // They are applied with this event.
 		format = max(format, e.Following[i].Format())
 	}
 	return format
-}
-
-func anyEndsWithServer(overrides []rota.Override) bool {
-	return slices.ContainsFunc(overrides, func(o rota.Override) bool {
-		return o.EndsWithServer || o.Host != "" || o.ServerGone
-	})
-}
-
-func anyHasCauses(verdicts []rota.Verdict) bool {
-	hasCause := func(v rota.Vote) bool { return v.Cause != 0 }
-	return slices.ContainsFunc(verdicts, func(v rota.Verdict) bool { return slices.ContainsFunc(v.Votes, hasCause) })
 }
 
 // applyLead notes a new leader with its format.

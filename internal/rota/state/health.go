@@ -62,7 +62,7 @@ func (t *transaction) applyVerdict(v rota.Verdict, decided []immutable.Entry[rot
 	if target == nil {
 		return decided // its service was removed from the configuration
 	}
-	v.Votes = StoredVotes(v.Votes, t.state.Format())
+	v.Votes = storedVotes(v.Votes, t.state.Format())
 	last, ok := immutable.Get(health.verdicts, v.Target)
 	v.Awaited = ok && v.Status != rota.Up && (last.Awaited || v.Status == rota.Unknown && (last.Status == rota.Down || last.Status == rota.Draining))
 	if ok && v.Status == rota.Unknown {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -47,7 +46,7 @@ func (hs *Hosts) noteHosts(overrides []rota.Override) {
 // followServers shortens the orders whose server has gone, and gives those whose server is back their full length again.
 func (t *transaction) followServers() {
 	s := t.state
-	if s.spec == t.before || !feature.OrdersEndWithServer.In(s.Format()) {
+	if s.spec == t.before {
 		return
 	}
 	hasChanged := func(n rota.Name) bool { return t.respecified[n] || t.undecided[n] || t.restores }

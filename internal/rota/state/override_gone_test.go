@@ -14,25 +14,23 @@ func TestOrderEndsWithItsServer(t *testing.T) {
 	id := rota.EndpointID{Service: "web.sky.test.", Address: netip.MustParseAddr(address)}
 	leaves, returns, replaces := dereg("a-web-prod"), reg("a-web-prod", address), reg("c-web-prod", address)
 	for name, c := range map[string]struct {
-		format   int
 		hasEnd   bool
 		events   []state.Event // An hour passes before each.
 		wantLeft time.Duration
 	}{
-		"the server stays":          {13, false, []state.Event{returns}, year - time.Hour},
-		"another server leaves":     {13, false, []state.Event{dereg("b-web-prod")}, year - time.Hour},
-		"the server leaves":         {13, false, []state.Event{leaves}, day},
-		"the service is gone":       {13, false, []state.Event{leaves, dereg("b-web-prod")}, day - time.Hour},
-		"the server returns":        {13, false, []state.Event{leaves, returns}, year - 2*time.Hour},
-		"it leaves again":           {13, false, []state.Event{leaves, returns, leaves}, day},
-		"another host replaces it":  {13, false, []state.Event{leaves, replaces}, day - time.Hour},
-		"both hosts overlap":        {13, false, []state.Event{replaces, leaves}, day},
-		"the order has a duration":  {13, true, []state.Event{leaves}, year - time.Hour},
-		"a node lacks the new rule": {12, false, []state.Event{leaves}, year - time.Hour},
+		"the server stays":         {false, []state.Event{returns}, year - time.Hour},
+		"another server leaves":    {false, []state.Event{dereg("b-web-prod")}, year - time.Hour},
+		"the server leaves":        {false, []state.Event{leaves}, day},
+		"the service is gone":      {false, []state.Event{leaves, dereg("b-web-prod")}, day - time.Hour},
+		"the server returns":       {false, []state.Event{leaves, returns}, year - 2*time.Hour},
+		"it leaves again":          {false, []state.Event{leaves, returns, leaves}, day},
+		"another host replaces it": {false, []state.Event{leaves, replaces}, day - time.Hour},
+		"both hosts overlap":       {false, []state.Event{replaces, leaves}, day},
+		"the order has a duration": {true, []state.Event{leaves}, year - time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFleet(t, hosts())
-			f.must(state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: c.format}})
+			f.must(state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}})
 			f.must(returns)
 			f.must(reg("b-web-prod", "13.37.0.2"))
 			drain := rota.Override{Endpoint: id, Action: rota.ActionDrain, Set: f.now, Expires: f.now.Add(year), EndsWithServer: !c.hasEnd}

@@ -153,7 +153,6 @@ func (s *State) verdictsToStore(of immutable.Map[rota.TargetID, *rota.Verdict]) 
 	return func(yield func(*rota.Verdict) bool) {
 		for _, id := range sortedKeys(of) {
 			v := verdictOn(of, id)
-			v.Votes = s.VotesToStore(v.Votes)
 			if !yield(&v) {
 				return
 			}

@@ -10,7 +10,7 @@ import (
 )
 
 // Today's rules may select other answers for an old log, but what people have stored must stay the same after each event.
-// The hashes were made by a release that still had the rules of all formats. A sequence ends where its format falls,
+// The hashes were made by releases that still had the rules of these formats. A sequence ends where its format falls,
 // because that release then removed the newer settings.
 func TestOldLogsKeepTheirFacts(t *testing.T) {
 	testhelp.Long(t)
@@ -20,6 +20,7 @@ func TestOldLogsKeepTheirFacts(t *testing.T) {
 		"583a5539": "8e159c6e778cfba0",
 		"6300c5d8": "7b944e6cc40378d5",
 		"92ff4be3": "291c496bcbd48d42",
+		"a33e1a64": "7c5b55ef39e03dda",
 	} {
 		facts := sha256.New()
 		var s *state.State

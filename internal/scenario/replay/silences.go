@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -42,11 +41,9 @@ func (r *replay) contacts() []Contact {
 	all := slices.Clone(r.Contacts)
 	for _, x := range r.Records {
 		silent := map[string]bool{}
-		for _, v := range x.Event.Verdicts {
-			for _, vote := range state.StoredVotes(v.Votes, x.Event.Format()) {
-				if vote.Status != rota.Unknown || isAbsent(vote) {
-					silent[vote.Vantage] = vote.Status == rota.Unknown
-				}
+		for _, vote := range x.Event.VotesWithCauses() {
+			if vote.Status != rota.Unknown || isAbsent(vote) {
+				silent[vote.Vantage] = vote.Status == rota.Unknown
 			}
 		}
 		for _, v := range r.spec.Vantages {
