@@ -144,6 +144,9 @@ func (s *Server) currentTargets() *encodedTargets {
 func secretVariablesIn(targets []rota.Target) map[string][]string {
 	byText := map[string][]string{}
 	for _, target := range targets {
+		if target.Check == nil {
+			continue
+		}
 		for _, checkText := range target.Check.Texts() {
 			if values := text.VariablesIn(*checkText); len(values) > 0 {
 				byText[*checkText] = values
