@@ -26,6 +26,7 @@ var layers = []layer{
 	{name: "output", folders: []string{"api", "page", "client", "nagios", "notify"}},
 	{name: "status", folders: []string{"incident"}},
 	{name: "status", folders: []string{"status"}},
+	{name: "status", separate: true, folders: []string{"status/problem", "status/eventtext"}},
 	{name: "work", separate: true, folders: []string{
 		"probe", "discover", "kube", "agent", "cluster", "link", "raftadmin", "nameserver", "publish", "witness",
 		"config", "migrate", "firststeps", "register", "geo", "acme", "history",

@@ -434,16 +434,16 @@ services:
 			"taken.example.test/127.0.0.1, unknown.example.test/127.0.0.1, because no other endpoint works",
 		"leaving out keep.example.test/127.0.0.1, manual.example.test/127.0.0.1, strict.example.test/127.0.0.1, because the failover",
 		"www.example.test/127.0.0.1: DRAINED")
-	expect(run(0, "get", "overrides"), api.RebootAuthor, "a repair")
+	expect(run(0, "get", "overrides"), rota.RebootAuthor, "a repair")
 
 	expect(run(0, "ready", "127.0.0.1", "--reboot"), "has ended")
 	expect(run(0, "ready", "127.0.0.1", "--reboot"), "has no drain from a reboot")
-	if left := run(0, "get", "overrides"); strings.Contains(left, api.RebootAuthor) || !strings.Contains(left, "a repair") {
+	if left := run(0, "get", "overrides"); strings.Contains(left, rota.RebootAuthor) || !strings.Contains(left, "a repair") {
 		t.Errorf("only the override of the person should be left:\n%s", left)
 	}
 
 	var refusal testhelp.Buffer
-	commanded(t.Context(), dir, &refusal, "drain", "www.example.test/127.0.0.1", "--reason", "a test", "--author", api.RebootAuthor)
+	commanded(t.Context(), dir, &refusal, "drain", "www.example.test/127.0.0.1", "--reason", "a test", "--author", rota.RebootAuthor)
 	expect(refusal.String(), "rota uses this name for its own overrides")
 	expect(run(exitcode.Failed, "drain", "127.0.0.9", "--reboot"), "names no endpoint")
 	expect(run(exitcode.Usage, "drain", "127.0.0.1", "--reboot", "--force"), "--force cannot be used with --reboot")

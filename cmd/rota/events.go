@@ -12,7 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 )
 
 // maxEvents is the largest number of events that the API returns at once.
@@ -82,9 +82,9 @@ func writeEvent(ui *console, b []byte, f format, verbose bool) error {
 	e := &r.Event
 	if verbose {
 		at := e.At.UTC().Format("2006-01-02T15:04:05Z")
-		return ui.verbatim(fmt.Sprintf("%s  %-6d  %-9s  %s  %s\n", at, e.Index, e.Kind, status.ActorText(e.Actor), status.EventText(r)))
+		return ui.verbatim(fmt.Sprintf("%s  %-6d  %-9s  %s  %s\n", at, e.Index, e.Kind, eventtext.Actor(e.Actor), eventtext.Summary(r)))
 	}
-	return ui.write(ui.screen.Paragraph(eventTime(e.At, ui.now())+"  ", status.EventSentence(r)))
+	return ui.write(ui.screen.Paragraph(eventTime(e.At, ui.now())+"  ", eventtext.Sentence(r)))
 }
 
 // eventTime leaves out the date of today.

@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -357,7 +358,7 @@ func writeAdded(b *strings.Builder, x *status.Explained, only netip.Addr, now ti
 		return
 	}
 	line := func(what string, c status.LastChange) {
-		fmt.Fprintf(b, "from the API: %s, last changed by %s %s\n", what, status.ActorText(c.Author), ago(c.At, now))
+		fmt.Fprintf(b, "from the API: %s, last changed by %s %s\n", what, eventtext.Actor(c.Author), ago(c.At, now))
 	}
 	if !a.OnlyEndpoints {
 		line("the service", a.LastChange)
@@ -401,7 +402,7 @@ func writePublished(b *strings.Builder, x status.Explained, brief bool, now time
 		if p.Place != "" {
 			place = "; all its clients get the answer for " + p.Place
 		}
-		if brief && p.State == "in-step" && p.Error == "" {
+		if brief && p.State == status.ZoneInStep && p.Error == "" {
 			line("publisher %s: in sync%s", p.Publisher, place)
 			continue
 		}
@@ -409,7 +410,7 @@ func writePublished(b *strings.Builder, x status.Explained, brief bool, now time
 		if p.Unknown != "" {
 			records = "unknown records"
 		}
-		text := fmt.Sprintf("%s has %s: %s", p.Publisher, records, humanize.Emphasized(p.State))
+		text := fmt.Sprintf("%s has %s: %s", p.Publisher, records, p.State.Emphasized())
 		if p.Publisher != rota.Embedded && !p.Read.IsZero() && p.Unknown == "" {
 			text += ", read " + ago(p.Read, now)
 		}

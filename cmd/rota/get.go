@@ -22,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -291,7 +292,7 @@ func resources() []resource {
 	services := listOf("services", "/api/v1/services", 6,
 		[]string{"SERVICE", "STATUS", "UP", "ANSWER", "TTL", "CHANGED", "MODE A", "MODE AAAA", "PUBLISH", "ZONE", "LABELS", "WANTED", "OBSTACLE"},
 		func(s status.ServiceView, now time.Time) []string {
-			answer := humanize.Few(view.ClientsOf(&s), " ") + view.WantedMark(&s)
+			answer := humanize.Few(s.ShownClients(), " ") + view.WantedMark(&s)
 			return []string{
 				s.Service, view.ServiceStatusText(s), fmt.Sprintf("%d/%d", s.Up, s.Endpoints), answer, fmt.Sprint(s.TTL), view.Age(s.LastChange(), now),
 				s.ModeA.String(), s.ModeAAAA.String(), strings.Join(s.Publish, " "), s.Zone, labels(s.Labels), humanize.Few(s.Answered(), " "), s.Obstacle,
@@ -320,7 +321,7 @@ func resources() []resource {
 				if z.Serial != 0 {
 					serial = fmt.Sprint(z.Serial)
 				}
-				return []string{z.Zone, z.Publisher, humanize.Emphasized(z.State), fmt.Sprint(z.Services), view.Age(z.Written, now), serial, strings.Join(z.Servers, " "), z.Error}
+				return []string{z.Zone, z.Publisher, status.ZoneState(z.State).Emphasized(), fmt.Sprint(z.Services), view.Age(z.Written, now), serial, strings.Join(z.Servers, " "), z.Error}
 			}, func(z status.ZoneView) string { return z.Zone }).narrowed("ERROR", "SERVICES", "WRITTEN"),
 		incidents(),
 		availability(),
@@ -328,7 +329,7 @@ func resources() []resource {
 			[]string{"EVENT", "AGE", "KIND", "ACTOR", "WHAT", "TIME"},
 			func(r explain.Record, now time.Time) []string {
 				return []string{
-					fmt.Sprint(r.Event.Index), view.Age(r.Event.At, now), string(r.Event.Kind), r.Event.Actor, status.EventText(r), r.Event.At.UTC().Format(time.RFC3339),
+					fmt.Sprint(r.Event.Index), view.Age(r.Event.At, now), string(r.Event.Kind), r.Event.Actor, eventtext.Summary(r), r.Event.At.UTC().Format(time.RFC3339),
 				}
 			}, func(r explain.Record) string { return fmt.Sprint(r.Event.Index) }).limited().narrowed("WHAT", "KIND"),
 		listOf("changes", "/api/v1/changes", 7,
@@ -346,7 +347,7 @@ func resources() []resource {
 				if !x.Until.IsZero() {
 					until = "in " + humanize.Span(x.Until.Sub(now))
 				}
-				return []string{fmt.Sprint(x.Index), view.Age(x.At, now), status.InstructionText(x.Instruction), x.Actor, until, x.Reason}
+				return []string{fmt.Sprint(x.Index), view.Age(x.At, now), eventtext.Instruction(x.Instruction), x.Actor, until, x.Reason}
 			}, func(x state.Instructed) string { return fmt.Sprint(x.Index) }).narrowed("REASON", "EVENT", "AGE"),
 		listOf("overrides", "/api/v1/overrides", 6,
 			[]string{"ENDPOINT", "ACTION", "AUTHOR", "SET", "EXPIRES", "REASON"},
@@ -360,7 +361,7 @@ func resources() []resource {
 			func(m status.MaintenanceView, _ time.Time) []string {
 				const layout = "2006-01-02 15:04Z"
 				return []string{
-					m.Match, m.State, m.From.UTC().Format(layout), m.Until.UTC().Format(layout), m.Every, string(m.Action), fmt.Sprint(m.Endpoints), humanize.Few(m.Held, " "), m.Reason,
+					m.Match, string(m.State), m.From.UTC().Format(layout), m.Until.UTC().Format(layout), m.Every, string(m.Action), fmt.Sprint(m.Endpoints), humanize.Few(m.Held, " "), m.Reason,
 				}
 			}, func(m status.MaintenanceView) string { return m.Match }).narrowed("REASON", "ENDPOINTS", "ACTION"),
 		listOf("registrations", "/api/v1/registrations", 6,
@@ -410,7 +411,7 @@ func heldChanges() resource {
 	return listOf("changes", "/api/v1/records", 6,
 		[]string{"PUBLISHER", "ZONE", "NAME", "TYPE", "HELD", "WHY"},
 		func(r api.RecordView, _ time.Time) []string {
-			return []string{r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), status.DataChange(r.Data, r.Want), r.Why}
+			return []string{r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), eventtext.DataChange(r.Data, r.Want), r.Why}
 		}, func(r api.RecordView) string { return r.Name.Short() + "/" + r.Type.String() }).narrowed("WHY")
 }
 
@@ -436,8 +437,8 @@ func endpointRow(e status.EndpointView, now time.Time) []string {
 	published := make([]string, len(e.Published))
 	for i, p := range e.Published {
 		published[i] = p.Publisher
-		if p.State != "in" {
-			published[i] += " (" + p.State + ")"
+		if p.State != status.PublishedThere {
+			published[i] += " (" + string(p.State) + ")"
 		}
 	}
 	if e.MayBeInDNS() {
@@ -507,7 +508,7 @@ func vantageRow(v status.VantageView, now time.Time) []string {
 		reason = strings.TrimPrefix(reason+"; ", "; ") + "TWO PROCESSES report with this name, last " + view.Age(v.Twice, now) + " ago"
 	}
 	count := func(n int) string {
-		if v.State == "unknown" { // only the leader has its report
+		if v.State == status.VantageUnknown { // only the leader has its report
 			return ""
 		}
 		return fmt.Sprint(n)
@@ -524,13 +525,13 @@ func publisherTable(b []byte, now time.Time) (*view.Table, error) {
 	t := &view.Table{Head: []string{"PUBLISHER", "TYPE", "ZONE", "STATE", "READ", "WRITTEN", "DRIFT", "FAILURES", "EPOCH", "ERROR"}, Wide: 8}
 	for _, p := range l.Items {
 		if len(p.Zones) == 0 {
-			t.Add(p.Publisher, p.Type, "", "unread", "", "", "", "", "", "")
+			t.Add(p.Publisher, p.Type, "", string(status.ZoneUnread), "", "", "", "", "", "")
 		}
 		for _, z := range p.Zones {
 			if z.Error != "" {
 				t.Wide = 0 // `rota status` names this command as the next one, so it must say what is wrong
 			}
-			t.Add(p.Publisher, p.Type, z.Zone.Short(), humanize.Emphasized(z.State), view.Age(z.Read, now), view.Age(z.Written, now), fmt.Sprint(z.Drift), fmt.Sprint(z.Failures),
+			t.Add(p.Publisher, p.Type, z.Zone.Short(), z.State.Emphasized(), view.Age(z.Read, now), view.Age(z.Written, now), fmt.Sprint(z.Drift), fmt.Sprint(z.Failures),
 				fmt.Sprint(z.Epoch), z.Error)
 		}
 	}
@@ -547,7 +548,7 @@ func labels(m map[string]string) string {
 
 // changeText writes what a change did to the answer, or to the mode if the answer stayed the same.
 func changeText(c status.ChangeView) string {
-	d := status.DataChange(c.Before, c.After)
+	d := eventtext.DataChange(c.Before, c.After)
 	if d == "" && c.Was != c.Mode {
 		return c.Was.String() + " → " + c.Mode.String()
 	}

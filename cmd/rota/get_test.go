@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 )
 
 // Every kind of event has a text.
@@ -28,7 +29,7 @@ func TestEventText(t *testing.T) {
 		{state.Event{Kind: state.EventRestore, Spec: &rota.Spec{Services: make([]rota.Service, 1)}}, "restored the configuration of 1 service and 0 overrides"},
 		{state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 7}}, "a leads, term 7"},
 	} {
-		if got := status.EventText(explain.Record{Event: c.event}); got != c.want {
+		if got := eventtext.Summary(explain.Record{Event: c.event}); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.event.Kind, got, c.want)
 		}
 	}

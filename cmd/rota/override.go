@@ -179,7 +179,7 @@ func writeOverrides(b *strings.Builder, reply api.OverrideReply, after map[rota.
 		}, func(who, text string) { fmt.Fprintf(b, format, who, text) })
 	}
 	describe(reply.Replaced, "%s: this replaces %s\n")
-	routine := func(o rota.Override) bool { return o.Action == rota.ActionDrain && o.Author != rota.PlannedAuthor }
+	routine := func(o rota.Override) bool { return o.Action == rota.ActionDrain && o.Kind != rota.OverrideForWindow }
 	describe(slices.DeleteFunc(slices.Clone(reply.Ended), routine), "%s: this ends %s\n")
 	free := slices.DeleteFunc(slices.Clone(reply.Lifted), func(id rota.EndpointID) bool {
 		return slices.ContainsFunc(reply.Standing, func(o rota.Override) bool { return o.Endpoint == id })

@@ -71,7 +71,7 @@ func recordTable(items []api.RecordView, now time.Time) *view.Table {
 	}
 	for _, r := range items {
 		want := ""
-		if r.State != "in-step" {
+		if r.State != api.RecordInStep {
 			want = cmp.Or(humanize.Few(r.Want, " "), "nothing")
 		}
 		t.Add(r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), humanize.Emphasized(r.State), fmt.Sprint(r.TTL),

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -95,7 +96,7 @@ func replacedWarning(ctx context.Context, cl *client.Client, hints view.Hints) s
 	}
 	var waiting, names []string
 	for _, p := range problems.Items {
-		if p.Kind == "warmup" || p.Kind == "held" {
+		if p.Kind == problem.KindWarmup || p.Kind == problem.KindHeld {
 			waiting = append(waiting, p.Named()...)
 		}
 	}

@@ -92,7 +92,7 @@ func (r *statusRequest) showSome(ctx context.Context, match string) error {
 		s.Screen = &screen
 	}
 	err = ui.show(r.format, s, func(b *strings.Builder) { s.Write(b, match, ui.hints(), ui.now()) })
-	return cmp.Or(err, exitIf(r.detailed && slices.ContainsFunc(s.Services, view.IsBad), exitcode.Found))
+	return cmp.Or(err, exitIf(r.detailed && slices.ContainsFunc(s.Services, status.IsBad), exitcode.Found))
 }
 
 func (r *statusRequest) showAll(ctx context.Context) error {

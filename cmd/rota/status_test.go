@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -267,7 +268,7 @@ func TestStatusOfManyServices(t *testing.T) {
 	for _, st := range []string{"in-step", "pending", "failing"} {
 		o, f := nightOptions()
 		spec := rota.Spec{Vantages: vantages}
-		zone := status.PublishedZone{Zone: "example.org.", State: st, Read: t0}
+		zone := status.PublishedZone{Zone: "example.org.", State: status.ZoneState(st), Read: t0}
 		for i := range 100 {
 			s := *f.State().Service("one.example.org.")
 			s.Name = rota.Name(fmt.Sprintf("s%02d.example.org.", i))
@@ -398,7 +399,7 @@ func TestStatusAndExplainShowACut(t *testing.T) {
 				wantAnswer = "rota wants " + answer + " in the DNS"
 			}
 			statustest.Mentions(t, text, wantNote, wantAnswer)
-			besideProblem := view.Selection{Screen: &view.Screen{}, Problems: []status.Problem{{Gets: status.GetsFewer}}}
+			besideProblem := view.Selection{Screen: &view.Screen{}, Problems: []problem.Problem{{Gets: problem.GetsFewer}}}
 			statustest.Mentions(t, statusText(besideProblem), wantNote)
 
 			selected, _ := explain.Answer(v.State, svc.Name, rota.TypeA)

@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // Timing of `rota top`.
@@ -206,7 +207,7 @@ func (s *screen) linesForScripts(now time.Time) []string {
 
 func topProblemLabel(word string) string { return fmt.Sprintf("%-11s ", word) }
 
-func topProblemText(p *status.Problem, now time.Time) string {
+func topProblemText(p *problem.Problem, now time.Time) string {
 	if p.Since.IsZero() {
 		return p.Subject + ": " + p.Text
 	}
@@ -217,7 +218,7 @@ func topProblemText(p *status.Problem, now time.Time) string {
 func (s *screen) services() []status.ServiceView {
 	services := slices.Clone(s.state.Services)
 	if !s.all {
-		services = slices.DeleteFunc(services, func(x status.ServiceView) bool { return !view.IsBad(x) })
+		services = slices.DeleteFunc(services, func(x status.ServiceView) bool { return !status.IsBad(x) })
 	}
 	slices.SortStableFunc(services, func(x, y status.ServiceView) int {
 		if s.byName {
@@ -238,7 +239,7 @@ func topServiceTable(
 	for i := range services {
 		x := &services[i]
 		up := fmt.Sprintf("%d/%d", x.Up, x.Endpoints)
-		t.Add(x.Service, word(x), up, view.Age(x.LastChange(), now), answer(view.ClientsOf(x))+view.WantedMark(x))
+		t.Add(x.Service, word(x), up, view.Age(x.LastChange(), now), answer(x.ShownClients())+view.WantedMark(x))
 	}
 	return t
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -104,14 +105,14 @@ func clip(lines []string, window view.Screen) []string {
 }
 
 // otherProblems returns the problems that say more than the rows of the failing servers.
-func (s *screen) otherProblems() []status.Problem {
-	return slices.DeleteFunc(slices.Clone(s.state.Problems), func(p status.Problem) bool {
-		return p.Kind == "degraded" && p.Level != status.LevelOutage
+func (s *screen) otherProblems() []problem.Problem {
+	return slices.DeleteFunc(slices.Clone(s.state.Problems), func(p problem.Problem) bool {
+		return p.Kind == problem.KindDegraded && p.Level != problem.LevelOutage
 	})
 }
 
 // topProblemLines writes the beginning of each problem. `rota status` has the whole text.
-func topProblemLines(problems []status.Problem, window view.Screen, now time.Time) (out []string) {
+func topProblemLines(problems []problem.Problem, window view.Screen, now time.Time) (out []string) {
 	const mostLines, more = 2, " …"
 	narrower := view.Screen{Width: max(window.Width-humanize.Width(more), 0)}
 	for i := range problems {

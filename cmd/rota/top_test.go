@@ -11,21 +11,23 @@ import (
 
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // The screen fits into every window, the worst service is first, and text from elsewhere cannot control the terminal.
 func TestTopFits(t *testing.T) {
 	s := &screen{all: true, state: topState{Selection: &view.Selection{}}}
-	s.state.Problems = []status.Problem{{Kind: "down", Subject: "192.0.2.1", Text: "refused\x1b[2J\nfake"}}
+	s.state.Problems = []problem.Problem{{Kind: "down", Subject: "192.0.2.1", Text: "refused\x1b[2J\nfake"}}
 	for i := range 40 {
 		word, verdict := "up", rota.Up
 		if i == 30 {
 			word, verdict = "down", rota.Down
 		}
 		name := fmt.Sprintf("s%02d.example.org", i)
-		s.state.Services = append(s.state.Services, status.ServiceView{Service: name, Status: word, Endpoints: 1})
+		s.state.Services = append(s.state.Services, status.ServiceView{Service: name, Status: selection.ServiceState(word), Endpoints: 1})
 		s.state.Endpoints = append(s.state.Endpoints, status.EndpointView{Service: name, Endpoint: netip.MustParseAddr("192.0.2.1"), Verdict: verdict, Last: verdict, Took: time.Duration(i) * time.Millisecond})
 	}
 	for _, size := range [][2]int{{1, 1}, {10, 3}, {40, 8}, {80, 24}, {300, 200}} {
@@ -53,7 +55,7 @@ func TestTopFits(t *testing.T) {
 func deadMainServer() *screen {
 	headline := status.Headline{Title: "20 names have failed over", Text: "A publisher fails."}
 	s := &screen{all: true, state: topState{Selection: &view.Selection{}, digest: &status.Digest{Headline: headline}}}
-	s.state.Problems = []status.Problem{{Kind: "degraded", Level: status.LevelWarning, Subject: "192.0.2.10", Text: "It is down."}}
+	s.state.Problems = []problem.Problem{{Kind: "degraded", Level: problem.LevelWarning, Subject: "192.0.2.10", Text: "It is down."}}
 	for i := range 20 {
 		name := fmt.Sprintf("www%d.example.org", i)
 		s.state.Services = append(s.state.Services, status.ServiceView{Service: name, Status: "degraded", Up: 1, Endpoints: 2})
@@ -79,7 +81,7 @@ func TestTopGivesItsRowsToTheNames(t *testing.T) {
 	statustest.Mentions(t, text, "20 names  refused", "… 4 more names", "!192.0.2.11")
 	statustest.Mentions(t, show(40), "192.0.2.11", "!more")
 
-	s.state.Problems[0].Level = status.LevelOutage
+	s.state.Problems[0].Level = problem.LevelOutage
 	statustest.Mentions(t, show(24), "It is down.")
 	s.state.digest = nil
 	statustest.Mentions(t, show(24), "20 services: 20 degraded")

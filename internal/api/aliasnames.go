@@ -2,6 +2,9 @@ package api
 
 import (
 	"cmp"
+	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
 	"net/netip"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -33,6 +36,19 @@ type ListedOverride struct {
 	Gone  bool   `json:"endpoint_gone,omitempty" doc:"The endpoint or its service has been removed, so the override has no effect now."`
 }
 
+// UnmarshalJSONFrom replaces the method of the embedded Override, which would drop the other fields.
+func (o *ListedOverride) UnmarshalJSONFrom(in *jsontext.Decoder) error {
+	object, err := in.ReadValue()
+	if err != nil {
+		return err
+	}
+	others := struct {
+		Alias *string `json:"alias"`
+		Gone  *bool   `json:"endpoint_gone"`
+	}{&o.Alias, &o.Gone}
+	return errors.Join(json.Unmarshal(object, &o.Override), json.Unmarshal(object, &others))
+}
+
 // AddressText returns the address of the endpoint for people.
 func (o *ListedOverride) AddressText() string { return cmp.Or(o.Alias, o.Endpoint.Address.String()) }
 
@@ -43,7 +59,7 @@ func (o *ListedOverride) EndpointText() string {
 
 // EndCommand is status.EndCommand with the name of an alias.
 func (o ListedOverride) EndCommand() string {
-	if o.Author != rota.FailoverAuthor {
+	if o.Kind != rota.OverrideForFailover {
 		o.Match = cmp.Or(o.Match, o.EndpointText())
 	}
 	return status.EndCommand(&o.Override)

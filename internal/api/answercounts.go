@@ -65,7 +65,7 @@ func (s *Diagnostics) Answers(ctx context.Context, in *AnswersInput) (*AnswerCou
 	}
 	span, err := time.ParseDuration(in.For)
 	if err != nil || !slices.Contains(traffic.Spans[:], span) {
-		return nil, problem(http.StatusUnprocessableEntity, "for %q: want 2m, 2h or 24h", in.For)
+		return nil, statusError(http.StatusUnprocessableEntity, "for %q: want 2m, 2h or 24h", in.For)
 	}
 	q := traffic.NewQuery(svc.Name, span, v.Now)
 	out := &AnswerCounts{Service: svc.Name.Short(), From: q.From(), Until: q.Until, Step: q.Step()}
@@ -77,7 +77,7 @@ func (s *Diagnostics) Answers(ctx context.Context, in *AnswersInput) (*AnswerCou
 	case s.counting <- struct{}{}:
 		defer func() { <-s.counting }()
 	default:
-		return nil, problem(http.StatusServiceUnavailable, "too many requests for counted answers wait for other nodes: try again")
+		return nil, statusError(http.StatusServiceUnavailable, "too many requests for counted answers wait for other nodes: try again")
 	}
 	ctx, cancel := context.WithTimeout(ctx, countingTimeout)
 	defer cancel()

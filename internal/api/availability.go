@@ -109,7 +109,7 @@ func (s *Reader) getAvailability(ctx context.Context, in *availabilityInput) (*A
 		return nil, err
 	}
 	if s.o.History == nil {
-		return nil, problem(http.StatusNotFound, "this node keeps no history")
+		return nil, statusError(http.StatusNotFound, "this node keeps no history")
 	}
 	out := &AvailabilityReport{Since: since, Until: until}
 	incidents := s.o.Incidents.Tally(since, until)
@@ -166,10 +166,10 @@ func (in *availabilityInput) period(now time.Time) (since, until time.Time, err 
 	since, until = since.UTC().Truncate(time.Second), until.UTC().Truncate(time.Second)
 	switch {
 	case since.Before(oldest):
-		err = problem(http.StatusUnprocessableEntity, "since %q: rota stores only the last %d days; use %[2]dd, or a date after %[3]s",
+		err = statusError(http.StatusUnprocessableEntity, "since %q: rota stores only the last %d days; use %[2]dd, or a date after %[3]s",
 			in.Since, history.AvailabilityDays, oldest.Format(time.DateOnly))
 	case !since.Before(until):
-		err = problem(http.StatusUnprocessableEntity, "since %q: want a time before the end of the period, which is %s",
+		err = statusError(http.StatusUnprocessableEntity, "since %q: want a time before the end of the period, which is %s",
 			in.Since, until.Format(time.RFC3339))
 	}
 	return since, until, err

@@ -80,7 +80,7 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 	if zoneState == "in-step" {
 		written = f.State()
 	}
-	z := status.PublishedZone{Zone: "example.org.", State: zoneState, Read: now}
+	z := status.PublishedZone{Zone: "example.org.", State: status.ZoneState(zoneState), Read: now}
 	for svc := range written.ServiceList().All() {
 		c := rota.Change{Old: written.WantsOf(svc, rota.DefaultPlace)[0].Set, New: f.State().WantsOf(svc, rota.DefaultPlace)[0].Set}
 		if z.Records = append(z.Records, c.Old); zoneState == "held" && !c.Old.Equal(c.New) {

@@ -204,7 +204,7 @@ func binaryContent() map[string]*huma.MediaType {
 // available returns an error if this node runs alone.
 func (s *clusterAdmin) available() error {
 	if s.operator == nil {
-		return problem(http.StatusNotImplemented, "this node runs alone: set cluster.election to raft, and cluster.listen, in its configuration; "+
+		return statusError(http.StatusNotImplemented, "this node runs alone: set cluster.election to raft, and cluster.listen, in its configuration; "+
 			"see `rota cluster bootstrap --help`")
 	}
 	return nil

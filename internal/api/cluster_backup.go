@@ -35,7 +35,7 @@ func (in *restoreInput) Resolve(c huma.Context) []error {
 
 func (s *clusterAdmin) saveSnapshot(context.Context, *noInput) (*huma.StreamResponse, error) {
 	if s.backups == nil {
-		return nil, problem(http.StatusNotImplemented, "this server has no backups")
+		return nil, statusError(http.StatusNotImplemented, "this server has no backups")
 	}
 	return &huma.StreamResponse{Body: func(c huma.Context) {
 		r, w := humago.Unwrap(c)
@@ -87,7 +87,7 @@ func (s *snapshotWriter) Write(b []byte) (int, error) {
 
 func (s *clusterAdmin) restoreSnapshot(ctx context.Context, in *restoreInput) (*RestoreReply, error) {
 	if s.backups == nil {
-		return nil, problem(http.StatusNotImplemented, "this server has no backups")
+		return nil, statusError(http.StatusNotImplemented, "this server has no backups")
 	}
 	if in.request.ContentLength > maxSnapshot {
 		return nil, tooLarge()
@@ -136,5 +136,5 @@ func (s *snapshotReader) Read(b []byte) (int, error) {
 }
 
 func tooLarge() error {
-	return problem(http.StatusRequestEntityTooLarge, "a snapshot has at most %d bytes", maxSnapshot)
+	return statusError(http.StatusRequestEntityTooLarge, "a snapshot has at most %d bytes", maxSnapshot)
 }

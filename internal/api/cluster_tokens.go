@@ -59,7 +59,7 @@ func (s *clusterAdmin) makeToken(ctx context.Context, in *struct{ Body TokenRequ
 		}
 	}
 	if r.Role == "agent" && strings.TrimSpace(r.Name) == "" {
-		return nil, problem(http.StatusUnprocessableEntity, "name the agent that the token is for")
+		return nil, statusError(http.StatusUnprocessableEntity, "name the agent that the token is for")
 	}
 	r.Author = auth.CallerOf(ctx).Author(r.Author)
 	out, err := s.operator.Token(ctx, r)

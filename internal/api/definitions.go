@@ -171,7 +171,7 @@ func (s *Server) describeBody(a huma.API, path string, kind definitionKind) {
 
 // addDefinitionSchemas adds the schemas of the configuration to those of the API, and returns a function that refers to one.
 func (s *Server) addDefinitionSchemas(all map[string]*huma.Schema) func(name string) *huma.Schema {
-	const group, prefix = "config.", "#/components/schemas/config."
+	const group, prefix = "config.", schemaPrefix + "config."
 	if s.o.DefinitionSchemas == nil {
 		return func(string) *huma.Schema { return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true} }
 	}
@@ -187,11 +187,11 @@ func (s *Server) addDefinitionSchemas(all map[string]*huma.Schema) func(name str
 // parse returns what a request is about, if its caller may use that name.
 func (in *DefinitionInput) parse(c auth.Caller) (q state.ServiceRequest, when conditions, err error) {
 	if q.Service, err = rota.ParseName(in.Name); err != nil {
-		return q, when, problem(http.StatusUnprocessableEntity, "%v", err)
+		return q, when, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	q.Endpoint, q.Allows = state.EndpointKey(in.request.PathValue("endpoint")), c.Names.Allows
 	if q.Endpoint == "" && in.request.PathValue("endpoint") != "" { // it would mean the whole service
-		return q, when, problem(http.StatusUnprocessableEntity, "want an address or a host name after endpoints/")
+		return q, when, statusError(http.StatusUnprocessableEntity, "want an address or a host name after endpoints/")
 	}
 	if when.match, err = entityTags(in.request.Header, "If-Match"); err == nil {
 		when.noneMatch, err = entityTags(in.request.Header, "If-None-Match")
@@ -245,11 +245,11 @@ func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definition
 	version := a.VersionOf(q.Endpoint)
 	switch {
 	case version == 0 && unconfirmed != nil: // clients take 404 for "deleted"
-		return nil, retryLater(problem(http.StatusServiceUnavailable, "%s may exist, so ask again: %v", matchOf(q), unconfirmed))
+		return nil, retryLater(statusError(http.StatusServiceUnavailable, "%s may exist, so ask again: %v", matchOf(q), unconfirmed))
 	case version == 0 || d.text == nil:
 		return nil, codedError(http.StatusNotFound, CodeNotAdded, text.CleanReason("%s: %v", matchOf(q), state.ErrNotAdded))
 	case !when.matches(version):
-		return nil, problem(http.StatusPreconditionFailed, "%s: %v", matchOf(q), state.ErrPrecondition)
+		return nil, statusError(http.StatusPreconditionFailed, "%s: %v", matchOf(q), state.ErrPrecondition)
 	case when.excludes(version):
 		return &definitionOutput{http.StatusNotModified, etag(version), nil}, nil
 	}
@@ -260,14 +260,14 @@ func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definition
 func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutput, error) {
 	c := auth.CallerOf(ctx)
 	if !in.DryRun && !auth.AccessOperator.Allows(c.Role) { // huma and accessTo have different parsers for the query
-		return nil, problem(http.StatusForbidden, "a change needs the role operator; a viewer may only use dry_run=true")
+		return nil, statusError(http.StatusForbidden, "a change needs the role operator; a viewer may only use dry_run=true")
 	}
 	q, when, err := in.parse(c)
 	if err := cmp.Or(err, d.takesOrders()); err != nil {
 		return nil, err
 	}
 	if d.apply == nil {
-		return nil, problem(http.StatusNotFound, "rota runs without a configuration file")
+		return nil, statusError(http.StatusNotFound, "rota runs without a configuration file")
 	}
 	q.If, q.DryRun, q.Author, q.Reason = when.hold, in.DryRun, c.Author(in.Author), text.CleanReason("%s", strings.TrimSpace(in.Reason))
 	if q.Delete = in.request.Method == http.MethodDelete; !q.Delete {
@@ -276,7 +276,7 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 		}
 	}
 	if q.TakeOver = in.TakeOver; q.TakeOver && (q.Delete || q.Endpoint != "") {
-		return nil, problem(http.StatusUnprocessableEntity, "take_over is only for the PUT of a whole service")
+		return nil, statusError(http.StatusUnprocessableEntity, "take_over is only for the PUT of a whole service")
 	}
 	done, err := d.apply(ctx, q)
 	if done.Changed && !q.DryRun {
@@ -316,9 +316,9 @@ func readDefinition(r io.Reader) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(r, state.MaxAddedText+1))
 	switch {
 	case err != nil:
-		return nil, problem(http.StatusBadRequest, "the body cannot be read: %v", err)
+		return nil, statusError(http.StatusBadRequest, "the body cannot be read: %v", err)
 	case len(text) > state.MaxAddedText:
-		return nil, problem(http.StatusRequestEntityTooLarge, "a definition may have at most %d KiB", state.MaxAddedText>>10)
+		return nil, statusError(http.StatusRequestEntityTooLarge, "a definition may have at most %d KiB", state.MaxAddedText>>10)
 	}
 	return text, nil
 }
@@ -345,7 +345,7 @@ func definitionProblem(st *state.State, q state.ServiceRequest, err error) error
 	case errors.Is(err, state.ErrPrecondition):
 		status = http.StatusPreconditionFailed
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, ErrNoLeader), errors.Is(err, ErrNotStored):
-		return retryLater(problem(http.StatusServiceUnavailable, "no leader has confirmed this, so send it again: %v", err))
+		return retryLater(statusError(http.StatusServiceUnavailable, "no leader has confirmed this, so send it again: %v", err))
 	default:
 		return operatorProblem(err)
 	}
@@ -377,7 +377,7 @@ func entityTags(h http.Header, field string) (tags []string, err error) {
 	for rest != "" || tags == nil {
 		m := entityTag.FindStringSubmatch(rest)
 		if m == nil {
-			return nil, problem(http.StatusBadRequest, `%s: want * or ETags with their quotes, such as "42"`, field)
+			return nil, statusError(http.StatusBadRequest, `%s: want * or ETags with their quotes, such as "42"`, field)
 		}
 		tags, rest = append(tags, m[1]), rest[len(m[0]):]
 	}

@@ -64,7 +64,7 @@ func (s *Diagnostics) ProbeNow(ctx context.Context, in *FilterInput) (*List[Prob
 			continue
 		}
 		if t.Check.Timeout > maxProbeTime {
-			return nil, problem(http.StatusUnprocessableEntity, "the check %s may take %v, but here at most %v are possible: use `rota check`", t.Check.ShownName(), t.Check.Timeout, maxProbeTime)
+			return nil, statusError(http.StatusUnprocessableEntity, "the check %s may take %v, but here at most %v are possible: use `rota check`", t.Check.ShownName(), t.Check.Timeout, maxProbeTime)
 		}
 		targets = append(targets, t)
 	}
@@ -78,16 +78,16 @@ func (s *Diagnostics) ProbeNow(ctx context.Context, in *FilterInput) (*List[Prob
 // probeAll probes each target once, within the limits for probes that somebody asked for.
 func (s *Diagnostics) probeAll(ctx context.Context, targets []rota.Target) ([]ProbedNow, error) {
 	if s.probeOnce == nil {
-		return nil, problem(http.StatusNotFound, "this node probes nothing")
+		return nil, statusError(http.StatusNotFound, "this node probes nothing")
 	}
 	if len(targets) > maxProbedNow {
-		return nil, problem(http.StatusUnprocessableEntity, "%d probes are too many at once: match at most %d", len(targets), maxProbedNow)
+		return nil, statusError(http.StatusUnprocessableEntity, "%d probes are too many at once: match at most %d", len(targets), maxProbedNow)
 	}
 	select {
 	case s.probing <- struct{}{}:
 		defer func() { <-s.probing }()
 	default:
-		return nil, retryLater(problem(http.StatusServiceUnavailable, "%d others have asked for probes, which are not finished: try again", maxProbingNow))
+		return nil, retryLater(statusError(http.StatusServiceUnavailable, "%d others have asked for probes, which are not finished: try again", maxProbingNow))
 	}
 	out := make([]ProbedNow, len(targets))
 	var all sync.WaitGroup
@@ -119,13 +119,13 @@ func (s *Diagnostics) TestReceivers(ctx context.Context, in ReceiverTestRequest)
 		return nil, err
 	}
 	if s.testReceivers == nil {
-		return nil, problem(http.StatusNotFound, "this node tells nobody")
+		return nil, statusError(http.StatusNotFound, "this node tells nobody")
 	}
 	select {
 	case s.telling <- struct{}{}:
 		defer func() { <-s.telling }()
 	default:
-		return nil, retryLater(problem(http.StatusServiceUnavailable, "somebody else tests the receivers now: try again"))
+		return nil, retryLater(statusError(http.StatusServiceUnavailable, "somebody else tests the receivers now: try again"))
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxProbeTime) // a silent receiver must leave time for the answer
 	defer cancel()
@@ -134,7 +134,7 @@ func (s *Diagnostics) TestReceivers(ctx context.Context, in ReceiverTestRequest)
 	case len(out) > 0:
 		return list(s.view().State, out), nil
 	case in.Receiver != "":
-		return nil, problem(http.StatusNotFound, "the configuration of this node has no receiver %q under notify", in.Receiver)
+		return nil, statusError(http.StatusNotFound, "the configuration of this node has no receiver %q under notify", in.Receiver)
 	}
-	return nil, problem(http.StatusNotFound, "the configuration of this node has no receivers: add them under notify")
+	return nil, statusError(http.StatusNotFound, "the configuration of this node has no receivers: add them under notify")
 }

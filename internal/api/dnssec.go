@@ -92,16 +92,16 @@ func signedZoneView(st *state.State, z *dnssec.SignedZone, p dnssec.ParentView) 
 func signedZoneNamed(st *state.State, text string) (*dnssec.SignedZone, error) {
 	name, err := rota.ParseName(text)
 	if err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+		return nil, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	z := st.Revision().Signed().Zone(name)
 	if z == nil {
 		for above := name; len(above) > len("."); above = above.Parent() {
 			if st.Revision().Signed().Zone(above) != nil {
-				return nil, problem(http.StatusNotFound, "%s is not a signed zone: did you mean the zone %s?", name.Short(), above.Short())
+				return nil, statusError(http.StatusNotFound, "%s is not a signed zone: did you mean the zone %s?", name.Short(), above.Short())
 			}
 		}
-		return nil, problem(http.StatusNotFound, "rota does not sign %s: that needs dnssec: true at the zone in dns.zones", name.Short())
+		return nil, statusError(http.StatusNotFound, "rota does not sign %s: that needs dnssec: true at the zone in dns.zones", name.Short())
 	}
 	return z, nil
 }
@@ -140,7 +140,7 @@ func (s *Diagnostics) signedZones(ctx context.Context, in *signedZonesInput) (*L
 	case s.asking <- struct{}{}:
 		defer func() { <-s.asking }()
 	case <-ctx.Done():
-		return nil, problem(http.StatusServiceUnavailable, "the servers are being asked for another name")
+		return nil, statusError(http.StatusServiceUnavailable, "the servers are being asked for another name")
 	}
 	var g errgroup.Group
 	g.SetLimit(parentsAtOnce)
@@ -179,7 +179,7 @@ func (s *Writer) startSigning(ctx context.Context, in KeysRequest) (*SignedZoneV
 func (s *Writer) confirmParent(ctx context.Context, in ConfirmRequest) (*SignedZoneView, error) {
 	ttl, err := parseLife(in.TTL)
 	if err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, "ttl %q: want a duration such as 3600s, 1h or 2d, at most 366d", in.TTL)
+		return nil, statusError(http.StatusUnprocessableEntity, "ttl %q: want a duration such as 3600s, 1h or 2d, at most 366d", in.TTL)
 	}
 	return s.changeKeys(ctx, in.KeysRequest, "DS records confirmed", func(z dnssec.SignedZone) (dnssec.SignedZone, error) { return z.Confirmed(ttl) })
 }
@@ -198,7 +198,7 @@ func (s *Writer) changeKeys(ctx context.Context, in KeysRequest, what string, ch
 		}
 		next, err := change(*z)
 		if err != nil {
-			return nil, problem(http.StatusUnprocessableEntity, "zone %s: %v", z.Name.Short(), err)
+			return nil, statusError(http.StatusUnprocessableEntity, "zone %s: %v", z.Name.Short(), err)
 		}
 		next.At = s.now().UTC().Round(0)
 		_, err = s.append(ctx, state.Event{At: next.At, Kind: state.EventDNSSEC, Actor: c.Actor, Reason: what + " by " + c.Author(in.Author), Signed: dnssec.SignedZones{next}})

@@ -12,7 +12,7 @@
 //
 // # Files
 //
-//   - Server, which listens and routes: api.go, listen*.go, serve.go, routes.go, openapi.go, pages.go
+//   - Server, which listens and routes: api.go, listen*.go, serve.go, routes.go, openapi*.go, enum_generated.go, pages.go
 //   - Callers: logins.go, limitedtokens.go
 //   - What all operations share: input.go, match.go, unicode.go, output.go, errors.go
 //   - Reader, which answers from memory: reader*.go, history.go, availability.go, incidents.go

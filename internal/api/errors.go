@@ -56,7 +56,7 @@ func codedError(status int, code, detail string) *errorAnswer {
 // refusedOrder returns the error for a refusal. It is not shortened, because the remedy stands at its end.
 func refusedOrder(r *rota.Refusal) error { return newError(http.StatusConflict, r.Error(), r) }
 
-func problem(status int, format string, args ...any) error {
+func statusError(status int, format string, args ...any) error {
 	return huma.NewError(status, text.CleanReason(format, args...))
 }
 
@@ -79,9 +79,9 @@ func appendProblem(err error) error {
 	}
 	switch {
 	case errors.Is(err, ErrNoLeader):
-		return retryLater(problem(http.StatusServiceUnavailable, "%v; nothing was changed, try again", err))
+		return retryLater(statusError(http.StatusServiceUnavailable, "%v; nothing was changed, try again", err))
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return problem(http.StatusServiceUnavailable, "no leader confirmed this in time; it may still be done: look with `rota events` before trying again")
+		return statusError(http.StatusServiceUnavailable, "no leader confirmed this in time; it may still be done: look with `rota events` before trying again")
 	}
 	return newError(http.StatusUnprocessableEntity, text.CleanReason("%v", err), err)
 }

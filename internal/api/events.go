@@ -89,7 +89,7 @@ func (s *Streams) events(_ context.Context, in *eventsInput) (*huma.StreamRespon
 	if in.LastEventID != "" {
 		id, err := strconv.ParseUint(in.LastEventID, 10, 64)
 		if err != nil {
-			return nil, problem(http.StatusUnprocessableEntity, "Last-Event-ID %q: want the index of an event", in.LastEventID)
+			return nil, statusError(http.StatusUnprocessableEntity, "Last-Event-ID %q: want the index of an event", in.LastEventID)
 		}
 		after, resume = id, true
 	}
@@ -98,7 +98,7 @@ func (s *Streams) events(_ context.Context, in *eventsInput) (*huma.StreamRespon
 		if !auth.CallerOf(r.Context()).Unix { // the number of its connections is limited
 			leave := s.open.Acquire(clientlimit.ParseSource(r.RemoteAddr))
 			if leave == nil {
-				fail(w, r, problem(http.StatusServiceUnavailable, "%d event streams of one caller are open, or %d of all, which is as many as there may be", maxStreams.PerClient, maxStreams.All))
+				fail(w, r, statusError(http.StatusServiceUnavailable, "%d event streams of one caller are open, or %d of all, which is as many as there may be", maxStreams.PerClient, maxStreams.All))
 				return
 			}
 			defer leave()
@@ -199,7 +199,7 @@ const (
 func (s *Streams) Follow(w http.ResponseWriter, r *http.Request, value func(*http.Request) string) {
 	leave := s.open.Acquire(clientlimit.ParseSource(r.RemoteAddr))
 	if leave == nil {
-		fail(w, r, problem(http.StatusServiceUnavailable, "too many event streams are open"))
+		fail(w, r, statusError(http.StatusServiceUnavailable, "too many event streams are open"))
 		return
 	}
 	defer leave()

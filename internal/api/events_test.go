@@ -16,7 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -205,7 +205,7 @@ func TestFilterEdit(t *testing.T) {
 	f := &eventFilter{endpoints: map[rota.EndpointID]bool{}, services: map[rota.Name]bool{"www.example.org.": false}} // false: some of its endpoints
 	var got []string
 	for _, r := range f.pick([]explain.Record{edit("www.example.org", "old.example.org"), edit("api.example.org", "old.example.org"), edit("api.example.org", "www.example.org")}, 0) {
-		got = append(got, status.EventText(r))
+		got = append(got, eventtext.Summary(r))
 	}
 	if text := strings.Join(got, "; "); text != "edited www.example.org; edited www.example.org (removed)" {
 		t.Errorf("shown is %q", text)

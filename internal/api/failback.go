@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
@@ -145,7 +146,7 @@ func (s *Writer) requestedFailback(c auth.Caller, v *status.View, in FailbackReq
 		return f, nil
 	}
 	given := text.CleanReason("%s", strings.TrimSpace(in.Reason))
-	reason := cmp.Or(given, status.DefaultReason(state.EventFailback, c.Author(in.Author)))
+	reason := cmp.Or(given, eventtext.DefaultReason(state.EventFailback, c.Author(in.Author)))
 	f.event = state.Event{Kind: state.EventFailback, Actor: c.Actor, Reason: reason}
 	return f.forServices(v, manual), nil
 }

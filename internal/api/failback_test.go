@@ -10,13 +10,14 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // says checks the status of the service, the beginning of the list of problems, and the sum of each of some of its metrics.
 func says(x *statustest.Cluster, want, problems string, metrics map[string]float64) {
 	x.Helper()
-	if got := decode[status.ServiceDetail](x.T, get(serverOf(x), "/api/v1/services/api.example.org")).Service; got.Status != want || want == "up" && len(got.Failing) > 0 {
+	if got := decode[status.ServiceDetail](x.T, get(serverOf(x), "/api/v1/services/api.example.org")).Service; string(got.Status) != want || want == "up" && len(got.Failing) > 0 {
 		x.Errorf("the status is %s, with %q; want %s", got.Status, got.Failing, want)
 	}
 	if got := x.List(); !strings.HasPrefix(got, problems) || problems == "" && got != "" {
@@ -67,7 +68,7 @@ func TestFailback(t *testing.T) {
 	}
 	order(`,"reason":"data is copied"`, "now", "192.0.2.20 192.0.2.21")
 	says(x, "up", "", map[string]float64{awaits: 0})
-	if got := status.EventText(x.Records(0, 1)[0]); !strings.HasPrefix(got, "failback api.example.org") || !strings.HasSuffix(got, "(data is copied)") {
+	if got := eventtext.Summary(x.Records(0, 1)[0]); !strings.HasPrefix(got, "failback api.example.org") || !strings.HasSuffix(got, "(data is copied)") {
 		t.Errorf("the event reads %q", got)
 	}
 	order("", "nothing", "192.0.2.20 192.0.2.21")

@@ -64,7 +64,7 @@ func (s *Writer) Failover(ctx context.Context, in FailoverRequest) (*OverrideRep
 	}
 	out, err := s.setOverrides(ctx, v, e, in.DryRun, in.Here)
 	if err == nil {
-		out.Skipped = status.ShortNames(lacking)
+		out.Skipped = rota.ShortNames(lacking)
 	}
 	return out, err
 }
@@ -85,7 +85,8 @@ func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverReq
 	if err != nil {
 		return e, nil, err
 	}
-	o.Author, o.Match, o.Reason = rota.FailoverAuthor, in.Match, text.CleanReason("%s: %s", c.Author(in.Author), o.Reason)
+	o.SetKind(rota.OverrideForFailover)
+	o.Match, o.Reason = in.Match, text.CleanReason("%s: %s", c.Author(in.Author), o.Reason)
 	e = overrideEvent(c, o, ids)
 	after, err := viewAfter(v, e)
 	if err != nil {
@@ -117,7 +118,7 @@ func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverReq
 func noStandby(lacking []rota.Name, others bool) *rota.Refusal {
 	cause := fmt.Sprintf("no standby is up for all clients of %s, so nothing was changed; a standby has a higher number "+
 		"as priority, or for site:NAME another site. `rota explain %s` shows the endpoints",
-		humanize.Names(status.ShortNames(lacking), 3), text.ShellWord(lacking[0].Short()))
+		humanize.Names(rota.ShortNames(lacking), 3), text.ShellWord(lacking[0].Short()))
 	if others {
 		return &rota.Refusal{Held: true, Cause: cause, Remedy: rota.FailOverPartly}
 	}
@@ -130,7 +131,7 @@ func bestPriority(st *state.State, ids []rota.EndpointID) (out []rota.EndpointID
 		svc := st.Service(ids[0].Service)
 		n := len(svc.Endpoints)
 		if len(ids) < n || ids[n-1].Service != svc.Name {
-			return nil, problem(http.StatusUnprocessableEntity, "a failover moves a SERVICE or site:NAME; for single endpoints use `rota drain`")
+			return nil, statusError(http.StatusUnprocessableEntity, "a failover moves a SERVICE or site:NAME; for single endpoints use `rota drain`")
 		}
 		best := uint16(math.MaxUint16)
 		for _, e := range svc.Endpoints {
@@ -205,7 +206,7 @@ func (s *Writer) requestedEndOfFailover(c auth.Caller, v *status.View, in EndFai
 	var drained []rota.EndpointID       // also deleted ones, which would drain the next endpoints
 	name, _ := rota.ParseName(in.Match) // other patterns equal no service
 	for _, o := range v.State.Overrides() {
-		if o.Author == rota.FailoverAuthor && (o.Match == in.Match || o.Endpoint.Service == name) && c.Names.Allows(o.Endpoint.Service) {
+		if o.Kind == rota.OverrideForFailover && (o.Match == in.Match || o.Endpoint.Service == name) && c.Names.Allows(o.Endpoint.Service) {
 			drained = append(drained, o.Endpoint)
 		}
 	}

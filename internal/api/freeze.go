@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -36,7 +37,7 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeVi
 	who := auth.CallerOf(ctx).Author(in.Author)
 	reason := text.CleanReason("%s", strings.TrimSpace(in.Reason))
 	if reason == "" {
-		return nil, problem(http.StatusUnprocessableEntity, "say why: a freeze needs a reason")
+		return nil, statusError(http.StatusUnprocessableEntity, "say why: a freeze needs a reason")
 	}
 	var trouble []string
 	if s.freezeNode != nil {
@@ -61,7 +62,7 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeVi
 	case err != nil:
 		return nil, err
 	}
-	return nil, problem(http.StatusInternalServerError, "nothing is frozen: %s", out.Trouble)
+	return nil, statusError(http.StatusInternalServerError, "nothing is frozen: %s", out.Trouble)
 }
 
 // ThawRequest ends a freeze.
@@ -81,7 +82,7 @@ func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*status.FreezeView, 
 		return nil, err
 	}
 	who := auth.CallerOf(ctx).Author(in.Author)
-	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), status.DefaultReason(state.EventThaw, who))
+	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), eventtext.DefaultReason(state.EventThaw, who))
 	var trouble []string
 	if s.thawNode != nil {
 		if err := s.thawNode(who); err != nil {

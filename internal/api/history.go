@@ -139,15 +139,15 @@ func (s *Reader) getHistory(ctx context.Context, in *historyInput) (*HistoryView
 		return nil, err
 	}
 	if s.o.History == nil {
-		return nil, problem(http.StatusNotFound, "this node keeps no history")
+		return nil, statusError(http.StatusNotFound, "this node keeps no history")
 	}
 	length, err := parseLife(in.For)
 	if err != nil || length < time.Minute || length > 7*day {
-		return nil, problem(http.StatusUnprocessableEntity, "for %q: want a duration from 1m to 7d, such as 90m, 2h or 3d", in.For)
+		return nil, statusError(http.StatusUnprocessableEntity, "for %q: want a duration from 1m to 7d, such as 90m, 2h or 3d", in.For)
 	}
 	strips := 1 + len(svc.Endpoints)*(1+len(v.State.SpecWithoutServices().Vantages))
 	if most := max(maxPastStates/strips, 1); in.Steps > most {
-		return nil, problem(http.StatusUnprocessableEntity, "steps=%d: this service has so many endpoints that an answer has at most %d steps", in.Steps, most)
+		return nil, statusError(http.StatusUnprocessableEntity, "steps=%d: this service has so many endpoints that an answer has at most %d steps", in.Steps, most)
 	}
 	step := length / time.Duration(in.Steps)
 	out := &HistoryView{Service: svc.Name.Short(), Step: step, From: v.Now.Truncate(step).Add(step - time.Duration(in.Steps)*step).UTC()}

@@ -90,14 +90,14 @@ func (s *Hosts) listRegistrations(context.Context, *noInput) (*List[state.Regist
 func (s *Hosts) registrationOf(by Registrant, host, template string) (rota.Registration, error) {
 	label, err := rota.HostLabel(host)
 	if err != nil {
-		return rota.Registration{}, problem(http.StatusUnprocessableEntity, "%v", err)
+		return rota.Registration{}, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	if mine, _ := rota.HostLabel(by.Host); by.Host != "" && mine != label {
-		return rota.Registration{}, problem(http.StatusForbidden, "%s may speak of host %s only, not of %s", by.Actor, by.Host, label)
+		return rota.Registration{}, statusError(http.StatusForbidden, "%s may speak of host %s only, not of %s", by.Actor, by.Host, label)
 	}
 	t, err := rota.TemplateOf(s.source.State().SpecWithoutServices().Registers, template)
 	if err != nil {
-		return rota.Registration{}, problem(http.StatusUnprocessableEntity, "%v", err)
+		return rota.Registration{}, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	return rota.Registration{Template: t.Name, Host: label}, nil
 }
@@ -114,7 +114,7 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 	}
 	st, now := s.source.State(), s.now()
 	if t, err := rota.TemplateOf(st.SpecWithoutServices().Registers, r.Template); err == nil && who.Host != "" && !t.MayRegister(r.Host) {
-		return nil, problem(http.StatusForbidden, "%s may not register itself: `agents` of discover %q does not name it; add it there, or let an operator register it", r.Host, t.Name)
+		return nil, statusError(http.StatusForbidden, "%s may not register itself: `agents` of discover %q does not name it; add it there, or let an operator register it", r.Host, t.Name)
 	}
 	r.Addresses = req.Addresses
 	if was, ok := st.Hosts().Registration(r.Template, r.Host); ok && !req.Whole {
@@ -148,7 +148,7 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 	}
 	var known bool
 	if out.Registered, known = st.Hosts().Registration(r.Template, r.Host); !known {
-		return nil, retryLater(problem(http.StatusServiceUnavailable, "host %s was registered, and this node does not know it yet; say it again", r.Host))
+		return nil, retryLater(statusError(http.StatusServiceUnavailable, "host %s was registered, and this node does not know it yet; say it again", r.Host))
 	}
 	if !out.Expires.IsZero() {
 		out.Renew = max(out.Expires.Sub(now)/3, time.Second)
@@ -209,7 +209,7 @@ func (s *Hosts) limitHost(who Registrant, dry bool) error {
 	if wait == 0 {
 		return nil
 	}
-	err := problem(http.StatusTooManyRequests, "%s changes what it says too often: want %d changes at once and one every %v after that", who.Actor, hostBurst, hostEvery)
+	err := statusError(http.StatusTooManyRequests, "%s changes what it says too often: want %d changes at once and one every %v after that", who.Actor, hostBurst, hostEvery)
 	return huma.ErrorWithHeaders(err, http.Header{"Retry-After": {strconv.Itoa(int(wait/time.Second) + 1)}})
 }
 
@@ -217,12 +217,12 @@ func (s *Hosts) limitHost(who Registrant, dry bool) error {
 // event, and its index.
 func (s *Hosts) appendOrTry(ctx context.Context, e state.Event, dry bool) (*state.State, uint64, error) {
 	if f := s.source.State().Frozen(); f != nil {
-		return nil, 0, problem(http.StatusConflict, "held: %v; hosts come and go again when it is thawed", f)
+		return nil, 0, statusError(http.StatusConflict, "held: %v; hosts come and go again when it is thawed", f)
 	}
 	if dry {
 		next, err := stateAfter(s.source.State(), e)
 		if err != nil {
-			return nil, 0, problem(http.StatusUnprocessableEntity, "%v", errors.Unwrap(err))
+			return nil, 0, statusError(http.StatusUnprocessableEntity, "%v", errors.Unwrap(err))
 		}
 		return next, 0, nil
 	}
@@ -244,7 +244,7 @@ func (s *Hosts) deregister(ctx context.Context, in *deregisterInput) (*Deregiste
 	}
 	was, ok := s.source.State().Hosts().Registration(r.Template, r.Host)
 	if !ok {
-		return nil, problem(http.StatusNotFound, "host %s has not registered by %q; `rota get registrations` lists those that have", r.Host, r.Template)
+		return nil, statusError(http.StatusNotFound, "host %s has not registered by %q; `rota get registrations` lists those that have", r.Host, r.Template)
 	}
 	if err := s.limitHost(who, in.DryRun); err != nil {
 		return nil, err

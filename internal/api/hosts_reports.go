@@ -58,7 +58,7 @@ func (s *Hosts) say(ctx context.Context, in *struct{ Body SayRequest }) (*SayRep
 	c, req := auth.CallerOf(ctx), in.Body
 	name, err := rota.ParseName(req.Service)
 	if err != nil {
-		return nil, problem(http.StatusNotFound, "%v", err)
+		return nil, statusError(http.StatusNotFound, "%v", err)
 	}
 	x := state.EndpointReport{
 		Service: name, Address: req.Address, Check: req.Check, Status: sayable[req.Status], Reason: text.CleanReason("%s", strings.TrimSpace(req.Reason)),
@@ -144,7 +144,7 @@ func (s *Hosts) sayProblem(x state.EndpointReport, err error) error {
 			}
 			s.log.Warn("refused what was said of an endpoint", "by", x.By, "service", x.Service.Short(), "address", address, "status", x.Status.String(), "why", err)
 		}
-		p := problem(k.status, "%v", err)
+		p := statusError(k.status, "%v", err)
 		if k.status == http.StatusTooManyRequests {
 			return retryLater(p)
 		}

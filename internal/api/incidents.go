@@ -48,7 +48,7 @@ func (s *Reader) Incidents(ctx context.Context, in *IncidentsInput) (_ *List[inc
 	}
 	out := s.o.Incidents.List(q, s.o.Now())
 	if in.ID != "" && len(out) == 0 && in.Since+in.Until == "" {
-		return nil, problem(http.StatusNotFound, "no incident has the id %q: it may be forgotten, or be a part of another one now; `rota get incidents` lists them", in.ID)
+		return nil, statusError(http.StatusNotFound, "no incident has the id %q: it may be forgotten, or be a part of another one now; `rota get incidents` lists them", in.ID)
 	}
 	return list(st, out), nil
 }

@@ -145,7 +145,7 @@ func checkLengths(in any) error {
 			length, tag = field.Len(), f.Tag.Get("maxItems")
 		}
 		if most, err := strconv.Atoi(tag); err == nil && length > most {
-			return problem(http.StatusUnprocessableEntity, "%s is too long: want at most %d, not %d", strings.ToLower(f.Name), most, length)
+			return statusError(http.StatusUnprocessableEntity, "%s is too long: want at most %d, not %d", strings.ToLower(f.Name), most, length)
 		}
 	}
 	return nil
@@ -161,7 +161,7 @@ func parseLife(s string) (time.Duration, error) {
 	}
 	d, err := parseDuration(s)
 	if err != nil || d <= 0 || d > rota.MaxOverride {
-		return 0, problem(http.StatusUnprocessableEntity, "for %q: want a duration such as 90s, 2h or 3d, above 0 and at most 366d", s)
+		return 0, statusError(http.StatusUnprocessableEntity, "for %q: want a duration such as 90s, 2h or 3d, above 0 and at most 366d", s)
 	}
 	return d, nil
 }
@@ -181,7 +181,7 @@ func optionalDuration(key, value string) (time.Duration, error) {
 	}
 	d, err := parseLife(value)
 	if err != nil {
-		return 0, problem(http.StatusUnprocessableEntity, "%s %q: want a duration such as 30m or 2h, above 0 and at most 366d", key, value)
+		return 0, statusError(http.StatusUnprocessableEntity, "%s %q: want a duration such as 30m or 2h, above 0 and at most 366d", key, value)
 	}
 	return d, nil
 }
@@ -203,7 +203,7 @@ func parsePast(parameter, text string, now time.Time) (time.Time, error) {
 	}
 	d, err := parseDuration(text)
 	if err != nil || d <= 0 {
-		return time.Time{}, problem(http.StatusUnprocessableEntity, "%s %q: want a duration such as 30m, 2h or 3d, "+
+		return time.Time{}, statusError(http.StatusUnprocessableEntity, "%s %q: want a duration such as 30m, 2h or 3d, "+
 			"or a time such as 10:46Z, 2026-12-01 or 2026-12-01T01:00:00Z", parameter, text)
 	}
 	return now.Add(-d), nil

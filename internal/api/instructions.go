@@ -39,7 +39,7 @@ func (in InstructionRequest) instruction(now time.Time) (state.Instruction, erro
 	read := func(s string) (rota.Name, error) {
 		n, err := rota.ParseName(s)
 		if err != nil {
-			return "", problem(http.StatusUnprocessableEntity, "%v", err)
+			return "", statusError(http.StatusUnprocessableEntity, "%v", err)
 		}
 		return n, nil
 	}
@@ -80,15 +80,15 @@ func (s *Writer) Instruct(ctx context.Context, in InstructionRequest) (*Instruct
 	}
 	reason := text.CleanReason("%s", strings.TrimSpace(in.Reason))
 	if reason == "" {
-		return nil, problem(http.StatusUnprocessableEntity, "say why: what is asked of publishers needs a reason")
+		return nil, statusError(http.StatusUnprocessableEntity, "say why: what is asked of publishers needs a reason")
 	}
 	if p := x.Publisher; p != "" && !v.Publishers.Has(p) {
-		return nil, problem(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
+		return nil, statusError(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
 	}
 	who := c.Author(in.Author)
 	e := state.Event{At: now, Kind: state.EventInstruct, Actor: who, Reason: reason, Instruction: &x}
 	if _, err := viewAfter(v, e); err != nil { // do not append what no node could apply
-		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+		return nil, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	if e, err = s.append(ctx, e); err != nil {
 		return nil, appendProblem(err)

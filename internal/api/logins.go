@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // LoginRequest asks for an address that signs a browser in.
@@ -46,7 +46,7 @@ func (s *Reader) whoAmI(ctx context.Context, _ *noInput) (*WhoAmI, error) {
 	c := auth.CallerOf(ctx)
 	role := max(c.Role, c.SessionRole)
 	out := &WhoAmI{
-		Name: c.Author(""), Role: role.String(), Names: status.ShortNames(c.Names), Version: s.o.Version,
+		Name: c.Author(""), Role: role.String(), Names: rota.ShortNames(c.Names), Version: s.o.Version,
 		Read: auth.AccessRead.Allows(role), Operate: auth.AccessOperator.Allows(role), Administer: auth.AccessAdmin.Allows(role),
 	}
 	if out.Read {
@@ -74,11 +74,11 @@ func (s *Server) login(ctx context.Context, in *struct{ Body LoginRequest }) (*L
 // pageAddress returns the address at which a browser reaches this server.
 func (s *Server) pageAddress() (*url.URL, error) {
 	if s.o.Listen == "" {
-		return nil, problem(http.StatusNotFound, `a browser cannot reach this node, because api.listen is empty: set it in the configuration, such as api: {listen: "127.0.0.1:8080"}, and restart rota`)
+		return nil, statusError(http.StatusNotFound, `a browser cannot reach this node, because api.listen is empty: set it in the configuration, such as api: {listen: "127.0.0.1:8080"}, and restart rota`)
 	}
 	at, ok := s.Addr().(*net.TCPAddr)
 	if !ok {
-		return nil, problem(http.StatusServiceUnavailable, "a browser cannot reach this node now: %v", s.Missing())
+		return nil, statusError(http.StatusServiceUnavailable, "a browser cannot reach this node now: %v", s.Missing())
 	}
 	host, port, err := net.SplitHostPort(at.String())
 	if err != nil {

@@ -37,7 +37,7 @@ func filterServices(st *state.State, in *FilterInput) (iter.Seq[*rota.Service], 
 	for i, l := range in.Label {
 		k, value, ok := strings.Cut(l, "=")
 		if !ok || k == "" {
-			return nil, nil, problem(http.StatusUnprocessableEntity, "label %q: want KEY=VALUE", l)
+			return nil, nil, statusError(http.StatusUnprocessableEntity, "label %q: want KEY=VALUE", l)
 		}
 		labels[i] = [2]string{k, value}
 	}
@@ -61,7 +61,7 @@ func filterServices(st *state.State, in *FilterInput) (iter.Seq[*rota.Service], 
 // noMatch returns the error for a pattern that matches nothing.
 func noMatch(st *state.State, pattern string, err error) error {
 	if ids, _ := st.Matcher().Match("site:" + pattern); len(ids) > 0 {
-		return problem(http.StatusNotFound, "%v (did you mean site:%s?)", err, pattern)
+		return statusError(http.StatusNotFound, "%v (did you mean site:%s?)", err, pattern)
 	}
 	return noService(st, pattern, err)
 }
@@ -71,20 +71,20 @@ func noService(st *state.State, pattern string, err error) error {
 	name, _, _ := strings.Cut(pattern, "/")
 	for svc := range st.ServiceList().All() {
 		if full := svc.Name.Short(); strings.HasPrefix(full, name+".") { // the beginning of a name
-			return problem(http.StatusNotFound, "%v (did you mean %s?)", err, full)
+			return statusError(http.StatusNotFound, "%v (did you mean %s?)", err, full)
 		}
 	}
 	if near := nearestName(st, strings.ToLower(strings.TrimSuffix(name, "."))); near != "" && near != name {
-		return problem(http.StatusNotFound, "%v (did you mean %s?)", err, near)
+		return statusError(http.StatusNotFound, "%v (did you mean %s?)", err, near)
 	}
-	return problem(http.StatusNotFound, "%v", err)
+	return statusError(http.StatusNotFound, "%v", err)
 }
 
 // serviceNamed returns the service with a name.
 func serviceNamed(st *state.State, s string) (*rota.Service, error) {
 	n, err := rota.ParseName(s)
 	if err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+		return nil, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	svc := st.Catalog().ServiceNamed(n)
 	if svc == nil {
@@ -164,7 +164,7 @@ func matchToOverride(v *status.View, match string) ([]rota.EndpointID, error) {
 		return withWholeAliases(v.State, ids)
 	}
 	if ids = v.OnlyDead(ids); len(ids) == 0 {
-		return nil, problem(http.StatusNotFound, "%q names no endpoint now: clients get none that fails its checks, or no other would be left; see `rota status`", match)
+		return nil, statusError(http.StatusNotFound, "%q names no endpoint now: clients get none that fails its checks, or no other would be left; see `rota status`", match)
 	}
 	return withWholeAliases(v.State, ids)
 }
@@ -186,7 +186,7 @@ func withWholeAliases(st *state.State, ids []rota.EndpointID) ([]rota.EndpointID
 		for _, e := range svc.Endpoints {
 			if id := (rota.EndpointID{Service: svc.Name, Address: e.Address}); partial[e.Name] && named[id] {
 				delete(named, id)
-				refusal = problem(http.StatusUnprocessableEntity, "%s is an address of the alias %s, and clients get all of these or none: use the name of the alias", e.Address, e.Name.Short())
+				refusal = statusError(http.StatusUnprocessableEntity, "%s is an address of the alias %s, and clients get all of these or none: use the name of the alias", e.Address, e.Name.Short())
 			}
 		}
 	}

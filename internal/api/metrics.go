@@ -257,7 +257,7 @@ func (c *Collector) geoIP(w MetricWriter) {
 // vantage sends the metrics of a vantage. Without its report there are none, so that nobody takes a missing report for
 // a fault.
 func (c *Collector) vantage(v *status.View, x status.VantageView, w MetricWriter) {
-	if x.State == "unknown" {
+	if x.State == status.VantageUnknown {
 		return
 	}
 	labels := []string{"vantage", x.Vantage}
@@ -265,7 +265,7 @@ func (c *Collector) vantage(v *status.View, x status.VantageView, w MetricWriter
 		w.Gauge("rota_vantage_report_age_seconds", "Since its last report was taken in; absent while there was none.", v.Now.Sub(x.Report).Seconds(), labels...)
 	}
 	w.Time("rota_vantage_last_report_timestamp_seconds", "When the vantage was last heard; 0: never.", x.Report, labels...)
-	w.Bool("rota_vantage_abstains", "1 while it does not trust its own eyes and has no vote.", x.State == "abstaining", labels...)
+	w.Bool("rota_vantage_abstains", "1 while it does not trust its own eyes and has no vote.", x.State == status.VantageAbstaining, labels...)
 	if !v.HasAllReports {
 		return
 	}

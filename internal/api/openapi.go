@@ -79,11 +79,14 @@ func (s *Server) describe() *huma.OpenAPI {
 		addTo(a)
 	}
 	describeErrorCode(a.OpenAPI())
+	describeEnums(a.OpenAPI().Components.Schemas)
 	return a.OpenAPI()
 }
 
 // document returns the OpenAPI document as JSON.
 func (s *Server) document() ([]byte, error) { return json.MarshalIndent(s.describe(), "", "  ") }
+
+const schemaPrefix = "#/components/schemas/"
 
 // newAPI makes a huma API on a mux, without huma's own pages.
 func (s *Server) newAPI(mux *http.ServeMux) huma.API {
@@ -99,7 +102,7 @@ func (s *Server) newAPI(mux *http.ServeMux) huma.API {
 				License: &huma.License{Name: "Apache-2.0", Identifier: "Apache-2.0"},
 			},
 			Components: &huma.Components{
-				Schemas:         huma.NewMapRegistry("#/components/schemas/", huma.DefaultSchemaNamer),
+				Schemas:         huma.NewMapRegistry(schemaPrefix, huma.DefaultSchemaNamer),
 				SecuritySchemes: map[string]*huma.SecurityScheme{"token": {Type: "http", Scheme: "bearer"}},
 			},
 		},

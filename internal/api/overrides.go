@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -63,7 +64,7 @@ type OverrideReply struct {
 // parse returns the override that a request asks for, without endpoint and author.
 func (req OverrideRequest) parse(now time.Time) (o rota.Override, err error) {
 	if o.Action, err = rota.ParseAction(req.Action); err != nil {
-		return o, problem(http.StatusUnprocessableEntity, "%v", err)
+		return o, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	life, err := parseLife(req.For)
 	if err != nil {
@@ -73,7 +74,7 @@ func (req OverrideRequest) parse(now time.Time) (o rota.Override, err error) {
 		life = o.Action.DefaultDuration()
 	}
 	if o.Reason = text.CleanReason("%s", strings.TrimSpace(req.Reason)); o.Reason == "" && !req.DryRun {
-		return o, problem(http.StatusUnprocessableEntity, "say why: an override needs a reason")
+		return o, statusError(http.StatusUnprocessableEntity, "say why: an override needs a reason")
 	}
 	o.Set = now.UTC().Round(0)
 	o.Expires = o.Set.Add(life)
@@ -107,8 +108,8 @@ func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRe
 	o.Author = c.Author(req.Author)
 	hasNoEnd := req.For == "" && !req.Reboot
 	o.EndsWithServer = hasNoEnd && o.Action.IsAbsence()
-	if slices.Contains([]string{rota.PlannedAuthor, rota.FailoverAuthor, RebootAuthor}, o.Author) {
-		return e, problem(http.StatusUnprocessableEntity, "author %q: rota uses this name for its own overrides; choose another", o.Author)
+	if rota.OverrideKindOf(o.Author) != rota.OverrideByPerson {
+		return e, statusError(http.StatusUnprocessableEntity, "author %q: rota uses this name for its own overrides; choose another", o.Author)
 	}
 	if len(ids) > 1 && !strings.HasPrefix(req.Match, selection.DeadPrefix) { // which would name others later
 		o.Match = req.Match
@@ -337,7 +338,7 @@ func refusalDuringFreeze(lost []rota.Name) *rota.Refusal {
 	return &rota.Refusal{
 		Held: true,
 		Cause: "rota is frozen, but by the latest checks only addresses that are down would be left of " +
-			humanize.Names(status.ShortNames(lost), 4),
+			humanize.Names(rota.ShortNames(lost), 4),
 		Remedy:   rota.ForceTakesOut,
 		Addition: ", which is safe only if those checks are wrong",
 	}
@@ -414,7 +415,7 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		return slices.ContainsFunc(v.State.OverridesOf(id), func(o rota.Override) bool { return v.State.IsActive(&o, v.Now) })
 	})
 	author := c.Author(in.Author)
-	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), status.DefaultReason(state.EventLift, author))
+	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), eventtext.DefaultReason(state.EventLift, author))
 	e := state.Event{At: v.Now.UTC().Round(0), Kind: state.EventLift, Actor: c.Actor, Reason: reason}
 	if len(matched) <= maxLiftWithoutOverride {
 		e.Lift = matched // a node that is cut off may have an older override, which must not count when it arrives
@@ -480,11 +481,11 @@ func configuredOverrides(st *state.State, ids []rota.EndpointID) (out []rota.Ove
 // nothingToLift is the reply to an author who has no override. others are those of other authors.
 func nothingToLift(match, author string, others []rota.Override) error {
 	if len(others) == 0 {
-		return problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", match)
+		return statusError(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", match)
 	}
 	o := others[0]
 	advice := "`rota ready " + text.ShellWord(match) + " --everyone` also ends the overrides of others"
-	if o.Author == RebootAuthor {
+	if o.Kind == rota.OverrideForReboot {
 		advice = "`" + status.EndCommand(&o) + "` ends the drain when the server works"
 	}
 	cause := fmt.Sprintf("%s has no override here; %s is under %s by %s until %s: %s. %s",

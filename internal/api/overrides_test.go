@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -227,7 +228,7 @@ func TestDeadAnswers(t *testing.T) {
 				t.Errorf("the impact is %d", impact)
 			}
 			if c.why == "" {
-				if slices.ContainsFunc(found, func(p status.Problem) bool { return p.ClientsFail() }) {
+				if slices.ContainsFunc(found, func(p problem.Problem) bool { return p.ClientsFail() }) {
 					t.Errorf("%+v", found)
 				}
 				return
@@ -249,7 +250,7 @@ func TestDeadAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 			if slices.Contains(x.State().Records(statustest.API+".").Addresses(), netip.MustParseAddr("192.0.2.20")) ||
-				slices.ContainsFunc(x.Sources.View().Problems(), func(p status.Problem) bool { return slices.Contains(p.Named(), statustest.API) }) {
+				slices.ContainsFunc(x.Sources.View().Problems(), func(p problem.Problem) bool { return slices.Contains(p.Named(), statustest.API) }) {
 				t.Errorf("after the drain: %s", x.List())
 			}
 		})

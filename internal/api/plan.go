@@ -67,9 +67,9 @@ type planInput struct {
 }
 
 type recordsInput struct {
-	Publisher string `query:"publisher" maxLength:"128" doc:"Only this one; the DNS of others is not asked."`
-	Zone      string `query:"zone" maxLength:"300" doc:"Only this zone."`
-	State     string `query:"state" enum:"in-step,pending,held,drift" doc:"Only records of this state."`
+	Publisher string      `query:"publisher" maxLength:"128" doc:"Only this one; the DNS of others is not asked."`
+	Zone      string      `query:"zone" maxLength:"300" doc:"Only this zone."`
+	State     RecordState `query:"state" doc:"Only records of this state."`
 }
 
 // Forced is a name whose held changes may be written because a user forced them.
@@ -83,33 +83,33 @@ type Forced struct {
 // plans returns what publishers would write now. It reads their DNS.
 func (s *Diagnostics) plans(ctx context.Context, in *planInput) (*status.View, []Plan, error) {
 	if s.makePlans == nil {
-		return nil, nil, problem(http.StatusNotFound, "no publisher is configured")
+		return nil, nil, statusError(http.StatusNotFound, "no publisher is configured")
 	}
 	var zone rota.Name
 	if in.Zone != "" {
 		var err error
 		if zone, err = rota.ParseName(in.Zone); err != nil {
-			return nil, nil, problem(http.StatusUnprocessableEntity, "%v", err)
+			return nil, nil, statusError(http.StatusUnprocessableEntity, "%v", err)
 		}
 	}
 	select {
 	case s.planning <- struct{}{}: // one at a time: each reads the DNS of all publishers
 		defer func() { <-s.planning }()
 	case <-ctx.Done():
-		return nil, nil, problem(http.StatusServiceUnavailable, "another plan is being made")
+		return nil, nil, statusError(http.StatusServiceUnavailable, "another plan is being made")
 	}
 	v := s.view()
 	if p := in.Publisher; p != "" && !v.Publishers.Has(p) {
-		return nil, nil, problem(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
+		return nil, nil, statusError(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
 	}
 	all, err := s.makePlans(ctx, in.Publisher)
 	if err != nil {
-		return nil, nil, problem(http.StatusBadGateway, "%v", err)
+		return nil, nil, statusError(http.StatusBadGateway, "%v", err)
 	}
 	if zone != "" {
 		all = slices.DeleteFunc(all, func(p Plan) bool { return p.Zone != zone && p.Zone != "" })
 		if !slices.ContainsFunc(all, func(p Plan) bool { return p.Zone == zone }) {
-			return nil, nil, problem(http.StatusNotFound, "no publisher keeps anything in %s; `rota get zones` lists them", zone.Short())
+			return nil, nil, statusError(http.StatusNotFound, "no publisher keeps anything in %s; `rota get zones` lists them", zone.Short())
 		}
 	}
 	for i := range all {
@@ -143,19 +143,40 @@ func (s *Diagnostics) plan(ctx context.Context, in *planInput) (*List[Plan], err
 	return list(v.State, allowedOfPlans(auth.CallerOf(ctx).Names, all)), nil
 }
 
+//go:generate go run ../../tools/enum/main.go
+
+// RecordState compares a record in a publisher's DNS with what rota wants.
+//
+//rota:enum
+type RecordState string
+
+const (
+	// RecordInStep means that the record is as rota wants it.
+	RecordInStep RecordState = "in-step"
+
+	// RecordPending means that rota is about to write the record.
+	RecordPending RecordState = "pending"
+
+	// RecordHeld means that a safety limit holds the change of the record back.
+	RecordHeld RecordState = "held"
+
+	// RecordDrift means that rota wrote what it wants, and somebody has changed the record since.
+	RecordDrift RecordState = "drift"
+)
+
 // RecordView is an RRset that rota maintains in a DNS, as it is there.
 type RecordView struct {
-	Publisher string    `json:"publisher"`
-	Zone      rota.Name `json:"zone"`
-	Name      rota.Name `json:"name"`
-	Type      rota.Type `json:"type"`
-	State     string    `json:"state" enum:"in-step,pending,held,drift" doc:"in-step: as wanted; pending: about to be written; held: a safety limit keeps it; drift: rota wrote what is wanted, and somebody changed it since."`
-	TTL       uint32    `json:"ttl" doc:"Seconds; of what is there, else of what is wanted."`
-	Data      []string  `json:"data" nullable:"false" doc:"What is there."`
-	Want      []string  `json:"want" nullable:"false" doc:"What should be there."`
-	Why       string    `json:"why,omitempty" doc:"Why it differs, or what holds it."`
-	Written   time.Time `json:"written,omitzero" doc:"When rota last wrote it, as far as history goes."`
-	Event     uint64    `json:"event,omitempty" doc:"Index of the event of that."`
+	Publisher string      `json:"publisher"`
+	Zone      rota.Name   `json:"zone"`
+	Name      rota.Name   `json:"name"`
+	Type      rota.Type   `json:"type"`
+	State     RecordState `json:"state"`
+	TTL       uint32      `json:"ttl" doc:"Seconds; of what is there, else of what is wanted."`
+	Data      []string    `json:"data" nullable:"false" doc:"What is there."`
+	Want      []string    `json:"want" nullable:"false" doc:"What should be there."`
+	Why       string      `json:"why,omitempty" doc:"Why it differs, or what holds it."`
+	Written   time.Time   `json:"written,omitzero" doc:"When rota last wrote it, as far as history goes."`
+	Event     uint64      `json:"event,omitempty" doc:"Index of the event of that."`
 }
 
 // RecordList is the RRsets that rota maintains, and the zones that could not be read.
@@ -199,11 +220,11 @@ func recordsOf(plans []Plan, past []explain.Record) ([]RecordView, []Unread) {
 			unread = append(unread, Unread{p.Publisher, p.Zone, p.Error})
 		}
 		at := map[rota.Key]int{}
-		add := func(state string, have, want rota.RRset, why string) {
+		add := func(state RecordState, have, want rota.RRset, why string) {
 			k := want.Key()
 			w := last[place{p.Publisher, p.Zone, k}]
-			if state == "pending" && w.event > 0 && slices.Equal(w.data, want.Data) {
-				state, why = "drift", cmp.Or(why, "it was as wanted when rota wrote it")
+			if state == RecordPending && w.event > 0 && slices.Equal(w.data, want.Data) {
+				state, why = RecordDrift, cmp.Or(why, "it was as wanted when rota wrote it")
 			}
 			x := RecordView{
 				Publisher: p.Publisher, Zone: p.Zone, Name: k.Name, Type: k.Type, State: state, TTL: have.TTL,
@@ -216,17 +237,17 @@ func recordsOf(plans []Plan, past []explain.Record) ([]RecordView, []Unread) {
 			items = append(items, x)
 		}
 		for _, s := range p.Unchanged {
-			add("in-step", s, s, "")
+			add(RecordInStep, s, s, "")
 		}
 		for _, c := range p.Changes {
-			add("pending", c.Old, c.New, c.Why)
+			add(RecordPending, c.Old, c.New, c.Why)
 		}
 		for _, h := range p.Held {
 			if i, ok := at[h.Change.Key()]; ok { // a part of the change may be written
-				items[i].State, items[i].Want, items[i].Why = "held", h.Change.New.Data, h.Why
+				items[i].State, items[i].Want, items[i].Why = RecordHeld, h.Change.New.Data, h.Why
 				continue
 			}
-			add("held", h.Change.Old, h.Change.New, h.Why)
+			add(RecordHeld, h.Change.Old, h.Change.New, h.Why)
 		}
 	}
 	slices.SortStableFunc(items, func(a, b RecordView) int {
@@ -253,6 +274,6 @@ func (s *Diagnostics) drift(ctx context.Context, in *recordsInput) (*RecordList,
 	if err != nil {
 		return nil, err
 	}
-	out.Items = slices.DeleteFunc(out.Items, func(r RecordView) bool { return r.State == "in-step" })
+	out.Items = slices.DeleteFunc(out.Items, func(r RecordView) bool { return r.State == RecordInStep })
 	return out, nil
 }

@@ -57,7 +57,7 @@ func TestRecords(t *testing.T) {
 	rows := func(l RecordList) []row {
 		var out []row
 		for _, r := range l.Items {
-			out = append(out, row{r.Name.Short()[:1], r.State, strings.Join(r.Data, " "), strings.Join(r.Want, " "), r.Why})
+			out = append(out, row{r.Name.Short()[:1], string(r.State), strings.Join(r.Data, " "), strings.Join(r.Want, " "), r.Why})
 		}
 		return out
 	}

@@ -74,13 +74,13 @@ func (s *Server) cachedAfterWrites(name rota.Name, after uint64) time.Duration {
 func (r *progressReader) get(ctx context.Context, in *progressInput) (*Progress, error) {
 	name, err := rota.ParseName(in.Name)
 	if err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+		return nil, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	if err := auth.CallerOf(ctx).CheckName(name); err != nil {
 		return nil, err
 	}
 	if in.Until != "" && in.Goal != "condition" {
-		return nil, problem(http.StatusUnprocessableEntity, "until needs goal=condition")
+		return nil, statusError(http.StatusUnprocessableEntity, "until needs goal=condition")
 	}
 	in.Endpoint = state.EndpointKey(in.Endpoint)
 	ctx, cancel := context.WithTimeout(ctx, maxProbeTime) // silent servers must leave time for the reply
@@ -94,7 +94,7 @@ func (r *progressReader) get(ctx context.Context, in *progressInput) (*Progress,
 // ofDefinition asks the leader first: the state before a change would look as if nothing were left to do.
 func (r *progressReader) ofDefinition(ctx context.Context, name rota.Name, in *progressInput) (*Progress, error) {
 	if _, unconfirmed := r.definitions.read(ctx, in.writer.Header()); unconfirmed != nil {
-		return nil, retryLater(problem(http.StatusServiceUnavailable, "this node may lack the change, so ask again: %v", unconfirmed))
+		return nil, retryLater(statusError(http.StatusServiceUnavailable, "this node may lack the change, so ask again: %v", unconfirmed))
 	}
 	v := r.view()
 	svc := v.State.Service(name)
@@ -214,7 +214,7 @@ func (r *progressReader) ofEndpoint(ctx context.Context, name rota.Name, in *pro
 	svc := v.State.Service(name)
 	isMeant := func(e *rota.Endpoint) bool { return e.Key() == in.Endpoint || e.Address.String() == in.Endpoint }
 	if svc == nil || !slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return isMeant(&e) }) {
-		return nil, problem(http.StatusNotFound, "%q is not an endpoint of %s", in.Endpoint, name.Short())
+		return nil, statusError(http.StatusNotFound, "%q is not an endpoint of %s", in.Endpoint, name.Short())
 	}
 	out := &Progress{Index: v.State.Index(), Exists: true, TTL: svc.TTL}
 	if in.Goal == "condition" {
@@ -305,11 +305,11 @@ func (r *progressReader) condition(
 	ctx context.Context, svc *rota.Service, isMeant func(*rota.Endpoint) bool, until string,
 ) (progress.Step, error) {
 	if !auth.AccessOperator.Allows(auth.CallerOf(ctx).Role) {
-		return progress.Step{}, problem(http.StatusForbidden, "until sends probes, so it needs the role operator")
+		return progress.Step{}, statusError(http.StatusForbidden, "until sends probes, so it needs the role operator")
 	}
 	condition, err := progress.ParseCondition(until)
 	if err != nil {
-		return progress.Step{}, problem(http.StatusUnprocessableEntity, "until: %v", err)
+		return progress.Step{}, statusError(http.StatusUnprocessableEntity, "until: %v", err)
 	}
 	var targets []rota.Target
 	for i := range svc.Endpoints {
@@ -338,7 +338,7 @@ func (r *progressReader) passing(
 	ctx context.Context, st *state.State, svc *rota.Service, isMeant func(*rota.Endpoint) bool,
 ) (progress.Step, error) {
 	if !auth.AccessOperator.Allows(auth.CallerOf(ctx).Role) {
-		return progress.Step{}, problem(http.StatusForbidden, "passing sends probes, so it needs the role operator")
+		return progress.Step{}, statusError(http.StatusForbidden, "passing sends probes, so it needs the role operator")
 	}
 	var targets []rota.Target
 	for i := range svc.Endpoints {

@@ -24,7 +24,7 @@ var ErrUnseen = errors.New("not seen from outside")
 // Proof returns what the name servers were seen to answer.
 func (s *Reader) Proof(context.Context, *noInput) (*status.Proof, error) {
 	if s.o.Proof == nil {
-		return nil, problem(http.StatusNotFound, "nothing is watched from outside")
+		return nil, statusError(http.StatusNotFound, "nothing is watched from outside")
 	}
 	v := s.View()
 	out := s.o.Proof()
@@ -39,7 +39,7 @@ func (s *Diagnostics) propagation(ctx context.Context, in *propagationInput) (*L
 	}
 	name, err := rota.ParseName(in.Name)
 	if err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+		return nil, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	gone := ""
 	if alias, err := rota.ParseName(in.Gone); err == nil && strings.HasSuffix(in.Gone, ".") {
@@ -47,21 +47,21 @@ func (s *Diagnostics) propagation(ctx context.Context, in *propagationInput) (*L
 	} else if in.Gone != "" {
 		at, err := netip.ParseAddr(in.Gone)
 		if err != nil {
-			return nil, problem(http.StatusUnprocessableEntity, "gone %q: want an address, or a name with a trailing dot", in.Gone)
+			return nil, statusError(http.StatusUnprocessableEntity, "gone %q: want an address, or a name with a trailing dot", in.Gone)
 		}
 		gone = at.String()
 	}
 	if s.queryServers == nil {
-		return nil, problem(http.StatusNotFound, "nothing is watched from outside")
+		return nil, statusError(http.StatusNotFound, "nothing is watched from outside")
 	}
 	out, err := s.askServers(ctx, name, gone)
 	switch {
 	case errors.Is(err, ErrUnseen) && v.State.Service(name) == nil:
 		return nil, noMatch(v.State, in.Name, err)
 	case errors.Is(err, ErrUnseen):
-		return nil, problem(http.StatusNotFound, "%v", err)
+		return nil, statusError(http.StatusNotFound, "%v", err)
 	case err != nil:
-		return nil, problem(http.StatusServiceUnavailable, "%v", err)
+		return nil, statusError(http.StatusServiceUnavailable, "%v", err)
 	}
 	return list(v.State, out), nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -74,7 +75,7 @@ func (s *Reader) Zones(context.Context, *noInput) (*List[status.ZoneView], error
 func (s *Reader) getNameServer(context.Context, *noInput) (*status.NameServer, error) {
 	ns := s.View().NameServer()
 	if ns == nil {
-		return nil, problem(http.StatusNotFound, "rota answers no queries itself: dns is not configured")
+		return nil, statusError(http.StatusNotFound, "rota answers no queries itself: dns is not configured")
 	}
 	return ns, nil
 }
@@ -110,7 +111,7 @@ func (s *Reader) Changes(_ context.Context, in *LimitInput) (*List[status.Change
 // Cluster returns the state of this node and the cluster.
 func (s *Reader) Cluster(context.Context, *noInput) (*status.ClusterStatus, error) {
 	if s.o.Cluster == nil {
-		return nil, problem(http.StatusNotFound, "this node is in no cluster")
+		return nil, statusError(http.StatusNotFound, "this node is in no cluster")
 	}
 	out := s.o.Cluster()
 	return &out, nil
@@ -131,11 +132,11 @@ func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*status.Explain
 	}
 	t, err := rota.ParseType(in.Type)
 	if err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+		return nil, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	x, ok := explain.Answer(v.State, svc.Name, t)
 	if !ok {
-		return nil, problem(http.StatusNotFound, "service %s has no answer yet", svc.Name.Short())
+		return nil, statusError(http.StatusNotFound, "service %s has no answer yet", svc.Name.Short())
 	}
 	var out *status.Explained
 	if in.Client == "" {
@@ -143,7 +144,7 @@ func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*status.Explain
 	} else {
 		subnet, err := status.ParseClient(in.Client)
 		if err != nil {
-			return nil, problem(http.StatusUnprocessableEntity, "client %v", err)
+			return nil, statusError(http.StatusUnprocessableEntity, "client %v", err)
 		}
 		out = v.ExplainForClient(svc, t, subnet, func() *clients.Map { return s.clientMap(v.State.Catalog().SiteMap()) })
 	}
@@ -164,7 +165,7 @@ type configInput struct {
 
 func (s *Reader) getConfig(_ context.Context, in *configInput) (*configOutput, error) {
 	if s.o.Config == nil {
-		return nil, problem(http.StatusNotFound, "rota runs without a configuration file")
+		return nil, statusError(http.StatusNotFound, "rota runs without a configuration file")
 	}
 	if in.Digest != "" {
 		isSame := subtle.ConstantTimeCompare([]byte(in.Digest), []byte(s.o.ConfigDigest())) == 1
@@ -225,7 +226,7 @@ type ProblemsInput struct {
 	Service string `query:"service" maxLength:"1100" doc:"Of the problems that only concern services, those of this one. The other problems are there, too."`
 }
 
-func (s *Reader) listProblems(_ context.Context, in *ProblemsInput) (*List[status.Problem], error) {
+func (s *Reader) listProblems(_ context.Context, in *ProblemsInput) (*List[problem.Problem], error) {
 	v := s.View()
 	if in.Service == "" {
 		return list(v.State, v.Problems()), nil
@@ -238,7 +239,7 @@ func (s *Reader) listProblems(_ context.Context, in *ProblemsInput) (*List[statu
 }
 
 // Problems returns what is wrong, the worst first.
-func (s *Reader) Problems(ctx context.Context, _ *noInput) (*List[status.Problem], error) {
+func (s *Reader) Problems(ctx context.Context, _ *noInput) (*List[problem.Problem], error) {
 	return s.listProblems(ctx, &ProblemsInput{})
 }
 
@@ -275,7 +276,7 @@ func (s *Reader) Readiness(context.Context, *noInput) (*status.FailoverReport, e
 // Overview is what `rota status` begins with. It is short also if an outage hits very many services.
 type Overview struct {
 	Services List[status.ServiceView] `json:"services" doc:"Of similar services only the first 20; similar counts the others."`
-	Problems List[status.Problem]     `json:"problems"`
+	Problems List[problem.Problem]    `json:"problems"`
 }
 
 func (s *Reader) overview(context.Context, *noInput) (*Overview, error) {

@@ -57,7 +57,7 @@ func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[sta
 	}
 	if in.Brief {
 		if !in.all() || in.Limit > 0 || in.After != "" {
-			return nil, problem(http.StatusUnprocessableEntity, "brief is about all services: leave out match, label, limit and after")
+			return nil, statusError(http.StatusUnprocessableEntity, "brief is about all services: leave out match, label, limit and after")
 		}
 		return list(v.State, v.BriefServices()), nil
 	}
@@ -170,7 +170,7 @@ func (s *Reader) checks(in *PageInput, traces bool) (*List[status.CheckView], er
 		return nil, err
 	}
 	if traces && len(wanted) > maxTraced {
-		return nil, problem(http.StatusUnprocessableEntity, "traces of %d checks are too many for one answer: match at most %d", len(wanted), maxTraced)
+		return nil, statusError(http.StatusUnprocessableEntity, "traces of %d checks are too many for one answer: match at most %d", len(wanted), maxTraced)
 	}
 	out, next := []status.CheckView{}, ""
 	for id := range targetsAfter(wanted, rota.TargetID(in.After)) {

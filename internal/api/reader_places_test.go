@@ -121,7 +121,7 @@ func TestProblemsOfPlaces(t *testing.T) {
 // bindHas lets the publisher bind have one RRset of the service, and an HTTPS record.
 func bindHas(x *statustest.Cluster, state string, t rota.Type, data ...string) {
 	x.Sources.Publishers = nil
-	x.Publisher("bind", status.PublishedZone{Zone: "example.org.", State: state, Read: statustest.Start, Records: []rota.RRset{
+	x.Publisher("bind", status.PublishedZone{Zone: "example.org.", State: status.ZoneState(state), Read: statustest.Start, Records: []rota.RRset{
 		{Name: statustest.API + ".", Type: t, Data: data}, {Name: statustest.API + ".", Type: rota.TypeHTTPS, Data: []string{"1 ."}},
 	}})
 }

@@ -34,7 +34,7 @@ func TestEndpoints(t *testing.T) {
 		t.Errorf("got %+v", down)
 	}
 	for i, want := range []string{"in", "leaving", "pending", "pending"} {
-		if p := l.Items[i].Published; len(p) != 1 || p[0].State != want {
+		if p := l.Items[i].Published; len(p) != 1 || string(p[0].State) != want {
 			t.Errorf("%s: published %v, want %s", l.Items[i].Endpoint, p, want)
 		}
 	}

@@ -17,9 +17,6 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// RebootAuthor is the author of the drains for a reboot.
-const RebootAuthor = status.RebootAuthor
-
 // LeftOut is an endpoint that a drain for a reboot does not cover.
 type LeftOut struct {
 	Endpoint rota.EndpointID `json:"endpoint"`
@@ -54,7 +51,7 @@ func matchForReboot(st *state.State, c auth.Caller, match string) ([]rota.Endpoi
 	}
 	matched = slices.DeleteFunc(matched, func(id rota.EndpointID) bool { return !c.Names.AllowsService(st, id.Service) })
 	if len(matched) == 0 {
-		return nil, problem(http.StatusNotFound, "%s: %q names no endpoint of these names", c.LimitText(), match)
+		return nil, statusError(http.StatusNotFound, "%s: %q names no endpoint of these names", c.LimitText(), match)
 	}
 	return matched, nil
 }
@@ -63,7 +60,7 @@ func matchForReboot(st *state.State, c auth.Caller, match string) ([]rota.Endpoi
 func endpointsForReboot(v *status.View, c auth.Caller, in *PageInput) (*List[status.EndpointView], error) {
 	isPaged := in.Limit > 0 || in.After != ""
 	if in.Match == "" || len(in.Label) > 0 || isPaged {
-		return nil, problem(http.StatusUnprocessableEntity, "reboot needs match, and cannot be used with label, limit or after")
+		return nil, statusError(http.StatusUnprocessableEntity, "reboot needs match, and cannot be used with label, limit or after")
 	}
 	matched, err := matchForReboot(v.State, c, in.Match)
 	if err != nil {
@@ -108,7 +105,7 @@ func (s *Writer) drainForReboot(ctx context.Context, req OverrideRequest) (*Over
 		return nil, err
 	}
 	if o.Action != rota.ActionDrain || req.Force || req.Here {
-		return nil, problem(http.StatusUnprocessableEntity, "reboot needs the action drain, and cannot be used with force or here")
+		return nil, statusError(http.StatusUnprocessableEntity, "reboot needs the action drain, and cannot be used with force or here")
 	}
 	matched, err := matchForReboot(v.State, c, req.Match)
 	if err != nil {
@@ -117,7 +114,7 @@ func (s *Writer) drainForReboot(ctx context.Context, req OverrideRequest) (*Over
 	if matched, err = withWholeAliases(v.State, matched); err != nil {
 		return nil, err
 	}
-	o.Author = RebootAuthor
+	o.SetKind(rota.OverrideForReboot)
 	ids, leftOut := chooseForReboot(v, c, o, matched)
 	if len(ids) == 0 {
 		return &OverrideReply{Answers: []status.ServiceView{}, LeftOut: leftOut, Limited: c.Names != nil}, nil
@@ -212,19 +209,19 @@ func awaitedSubstitute(v *status.View, svc *rota.Service, leaving, staying []sta
 func isRebooting(v *status.View, svc *rota.Service, e status.EndpointView) bool {
 	id := rota.EndpointID{Service: svc.Name, Address: e.Endpoint}
 	if e.Override == nil {
-		drainEnded := v.State.LastOverrideOrder(RebootAuthor, id)
+		drainEnded := v.State.LastOverrideOrder(rota.RebootAuthor, id)
 		return e.Verdict != rota.Up && v.Now.Sub(drainEnded) < recoversWithin
 	}
 	// Without a leader a drain outlasts its time, but then the server is overdue.
-	isInTime := e.Override.Author == RebootAuthor && e.Override.ActiveAt(v.Now)
-	others := standingOverrides(v.State, v.Now, []rota.EndpointID{id}, RebootAuthor)
+	isInTime := e.Override.Kind == rota.OverrideForReboot && e.Override.ActiveAt(v.Now)
+	others := standingOverrides(v.State, v.Now, []rota.EndpointID{id}, rota.RebootAuthor)
 	return isInTime && !slices.ContainsFunc(others, func(o rota.Override) bool { return o.TakesOut() })
 }
 
 // endRebootDrains ends the drains of drainForReboot, and never another override. It is no error if there are none.
 func (s *Writer) endRebootDrains(ctx context.Context, in LiftRequest) (*OverrideReply, error) {
 	if in.Everyone || in.Here {
-		return nil, problem(http.StatusUnprocessableEntity, "reboot cannot be used with everyone or here")
+		return nil, statusError(http.StatusUnprocessableEntity, "reboot cannot be used with everyone or here")
 	}
 	c, v := auth.CallerOf(ctx), s.view()
 	matched, err := matchForReboot(v.State, c, in.Match)
@@ -234,12 +231,12 @@ func (s *Writer) endRebootDrains(ctx context.Context, in LiftRequest) (*Override
 	if len(matched) == 0 {
 		return nil, err
 	}
-	ids := overriddenBy(v.State, matched, RebootAuthor)
+	ids := overriddenBy(v.State, matched, rota.RebootAuthor)
 	if len(ids) == 0 {
 		return &OverrideReply{Answers: []status.ServiceView{}}, nil
 	}
 	e := state.Event{
-		At: v.Now.UTC().Round(0), Kind: state.EventLift, Actor: c.Actor, Author: RebootAuthor, Lift: ids,
+		At: v.Now.UTC().Round(0), Kind: state.EventLift, Actor: c.Actor, Author: rota.RebootAuthor, Lift: ids,
 		Reason: cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "the reboot is over"),
 	}
 	return s.lift(ctx, v, e, ids, in.DryRun, false)

@@ -61,7 +61,7 @@ func (s *Server) defineReload(a huma.API, op huma.Operation) {
 // reload waits for a reload, which goes on if it takes longer than the caller can wait.
 func (s *Writer) reload(ctx context.Context, wait time.Duration) (*ReloadReply, error) {
 	if s.reloadFile == nil {
-		return nil, problem(http.StatusNotFound, "rota runs without a configuration file")
+		return nil, statusError(http.StatusNotFound, "rota runs without a configuration file")
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -76,7 +76,7 @@ func (s *Writer) reload(ctx context.Context, wait time.Duration) (*ReloadReply, 
 		}
 		return reply, nil
 	case ctx.Err() != nil:
-		return nil, problem(http.StatusServiceUnavailable,
+		return nil, statusError(http.StatusServiceUnavailable,
 			"the reload is still running after %v (%s); the node's log will show the result", wait, s.describeReload())
 	case errors.Is(err, ErrNoLeader), errors.Is(err, context.DeadlineExceeded):
 		return nil, appendProblem(err)

@@ -32,13 +32,13 @@ type replayInput struct {
 
 func (s *Diagnostics) replay(_ context.Context, in *replayInput) (*Replay, error) {
 	if s.writeReplay == nil {
-		return nil, problem(http.StatusNotFound, "this node keeps no history")
+		return nil, statusError(http.StatusNotFound, "this node keeps no history")
 	}
 	select {
 	case s.replaying <- struct{}{}:
 		defer func() { <-s.replaying }()
 	default:
-		return nil, retryLater(problem(http.StatusServiceUnavailable, "somebody else has asked for a replay, which is not finished: try again"))
+		return nil, retryLater(statusError(http.StatusServiceUnavailable, "somebody else has asked for a replay, which is not finished: try again"))
 	}
 	q, err := in.query(s.view())
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *Diagnostics) replay(_ context.Context, in *replayInput) (*Replay, error
 	}
 	out, err := s.writeReplay(q)
 	if err != nil {
-		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+		return nil, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
 	return &out, nil
 }

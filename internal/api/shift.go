@@ -58,7 +58,7 @@ func (s *Writer) Shift(ctx context.Context, in ShiftRequest) (*ShiftReply, error
 	}
 	if strings.TrimSpace(in.Reason) == "" {
 		if !in.DryRun {
-			return nil, problem(http.StatusUnprocessableEntity, "say why: a shift needs a reason")
+			return nil, statusError(http.StatusUnprocessableEntity, "say why: a shift needs a reason")
 		}
 		in.Reason = "dry run"
 	}
@@ -81,7 +81,7 @@ func (in ShiftRequest) order() (o rota.ShiftOrder, err error) {
 		return o, err
 	}
 	if slices.ContainsFunc(in.To, func(to string) bool { return len(to) > maxShiftTargetBytes }) {
-		return o, problem(http.StatusUnprocessableEntity, "a target is too long: want at most %d bytes", maxShiftTargetBytes)
+		return o, statusError(http.StatusUnprocessableEntity, "a target is too long: want at most %d bytes", maxShiftTargetBytes)
 	}
 	o.To, o.Percent = slices.Compact(slices.Sorted(slices.Values(in.To))), in.Percent
 	if o.Over, err = optionalDuration("over", in.Over); err != nil {

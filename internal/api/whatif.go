@@ -84,21 +84,21 @@ func (s *Forecaster) WhatIf(ctx context.Context, in WhatIfRequest) (*Forecast, e
 	case s.running <- struct{}{}:
 		defer func() { <-s.running }()
 	case <-ctx.Done():
-		return nil, retryLater(problem(http.StatusServiceUnavailable, "this node simulates something else now: try again"))
+		return nil, retryLater(statusError(http.StatusServiceUnavailable, "this node simulates something else now: try again"))
 	}
 	q, err := s.question(c, in)
 	if err != nil {
 		return nil, err
 	}
 	if s.simulate == nil {
-		return nil, problem(http.StatusNotFound, "this node simulates nothing")
+		return nil, statusError(http.StatusNotFound, "this node simulates nothing")
 	}
 	out, err := s.simulate(ctx, q)
 	switch {
 	case err == nil || errors.As(err, new(interface{ GetStatus() int })):
 		return out, err
 	case ctx.Err() != nil:
-		return nil, retryLater(problem(http.StatusServiceUnavailable, "the simulation did not end within %v: try again, or use `rota test`", maxForecastTime))
+		return nil, retryLater(statusError(http.StatusServiceUnavailable, "the simulation did not end within %v: try again, or use `rota test`", maxForecastTime))
 	}
 	return nil, operatorProblem(err)
 }
@@ -107,19 +107,19 @@ func (s *Forecaster) WhatIf(ctx context.Context, in WhatIfRequest) (*Forecast, e
 func (in WhatIfRequest) check(c auth.Caller) error {
 	switch {
 	case in.Reload && !auth.AccessAdmin.Allows(c.Role):
-		return problem(http.StatusForbidden, "only an admin may ask about a reload")
+		return statusError(http.StatusForbidden, "only an admin may ask about a reload")
 	case in.orders() > 0 && !auth.AccessOperator.Allows(c.Role):
-		return problem(http.StatusForbidden, "only an operator may ask about an override, a failover or a failback")
+		return statusError(http.StatusForbidden, "only an operator may ask about an override, a failover or a failback")
 	case in.orders() > 1:
-		return problem(http.StatusUnprocessableEntity, "want only one of override, failover, end_failover and failback")
+		return statusError(http.StatusUnprocessableEntity, "want only one of override, failover, end_failover and failback")
 	case c.Names != nil && in.Name == "" && in.orders() == 0:
-		return problem(http.StatusForbidden, "%s: name one of them", c.LimitText())
+		return statusError(http.StatusForbidden, "%s: name one of them", c.LimitText())
 	case in.Client != "" && in.Name == "":
-		return problem(http.StatusUnprocessableEntity, "client needs a name")
+		return statusError(http.StatusUnprocessableEntity, "client needs a name")
 	case len(in.If) == 0 && in.orders() == 0 && !in.Reload:
-		return problem(http.StatusUnprocessableEntity, "say what happens, such as down site:ams")
+		return statusError(http.StatusUnprocessableEntity, "say what happens, such as down site:ams")
 	case slices.ContainsFunc(in.If, func(step string) bool { return len(step) > maxStepBytes }):
-		return problem(http.StatusUnprocessableEntity, "a step is too long: want at most %d bytes", maxStepBytes)
+		return statusError(http.StatusUnprocessableEntity, "a step is too long: want at most %d bytes", maxStepBytes)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (s *Forecaster) question(c auth.Caller, in WhatIfRequest) (Question, error)
 	if in.Client != "" {
 		subnet, err := status.ParseClient(in.Client)
 		if err != nil {
-			return q, problem(http.StatusUnprocessableEntity, "client %v", err)
+			return q, statusError(http.StatusUnprocessableEntity, "client %v", err)
 		}
 		q.Client, q.ClientMap = subnet.Addr().Unmap(), s.reader.clientMap
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/logging"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -97,7 +98,7 @@ func logOrder(ctx context.Context, log *slog.Logger, e state.Event, here bool, e
 	claimed, _ := ctx.Value(authorKey{}).(string)
 	c := logging.Change{What: string(e.Kind), Author: caller.Author(claimed), Actor: caller.Actor, Reason: e.Reason, Event: e.Index}
 	e.Reason = "" // the text would repeat it
-	more := []any{"order", status.EventText(explain.Record{Event: e})}
+	more := []any{"order", eventtext.Summary(explain.Record{Event: e})}
 	if here {
 		more = append(more, "here", true)
 	}

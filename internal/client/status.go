@@ -6,10 +6,11 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // Problems returns what is wrong. If service is not empty, problems that only concern other services may be left out.
-func (c *Client) Problems(ctx context.Context, service string) (list api.List[status.Problem], err error) {
+func (c *Client) Problems(ctx context.Context, service string) (list api.List[problem.Problem], err error) {
 	err = c.Get(ctx, "/api/v1/problems", Query(map[string]string{"service": service}), &list)
 	return list, err
 }
@@ -27,7 +28,7 @@ func (c *Client) Services(ctx context.Context, brief bool) (o api.Overview, err 
 }
 
 // Status returns one service, or a brief list of all if name is empty, and the problems that may affect them.
-func (c *Client) Status(ctx context.Context, name string) ([]status.ServiceView, []status.Problem, error) {
+func (c *Client) Status(ctx context.Context, name string) ([]status.ServiceView, []problem.Problem, error) {
 	if name == "" {
 		o, err := c.Services(ctx, true)
 		return o.Services.Items, o.Problems.Items, err

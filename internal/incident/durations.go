@@ -3,7 +3,7 @@ package incident
 import (
 	"time"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // This file has all durations of the package.
@@ -13,7 +13,7 @@ const (
 
 	// passingFor is how long a problem without endpoints must be seen, because each start and election has some for a
 	// moment. A new leader needs as long for its verdict on what a node has seen alone.
-	passingFor = status.PassingFor
+	passingFor = problem.PassingFor
 
 	// settling is how long probes and publishers need to find out what is true after a change.
 	settling = 30 * time.Second

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // Limits of an entry. Of episodes and notes, the first and the last ones stay.
@@ -20,20 +20,20 @@ const (
 
 // entry is an incident as it is stored and sent to other nodes. Other releases read its JSON.
 type entry struct {
-	ID       string       `json:"id"`
-	Title    string       `json:"title"`
-	Cause    string       `json:"cause"`
-	Size     int          `json:"size"` // the most faults at one time; Title and Cause are from that time
-	Level    status.Level `json:"level"`
-	Sites    []string     `json:"sites,omitempty"`
-	Services []string     `json:"services,omitempty"` // the first ones
-	Count    int          `json:"count,omitempty"`    // of all services
-	AtLeast  bool         `json:"at_least,omitempty"`
-	Members  []member     `json:"members"`
-	Episodes []episode    `json:"episodes"` // at least one, oldest first
-	Notes    []Step       `json:"notes,omitempty"`
-	NotesCut bool         `json:"notes_cut,omitempty"`
-	Rows     rows         `json:"rows,omitempty"` // fewer than Count: an older release recorded it, or there was no room
+	ID       string        `json:"id"`
+	Title    string        `json:"title"`
+	Cause    string        `json:"cause"`
+	Size     int           `json:"size"` // the most faults at one time; Title and Cause are from that time
+	Level    problem.Level `json:"level"`
+	Sites    []string      `json:"sites,omitempty"`
+	Services []string      `json:"services,omitempty"` // the first ones
+	Count    int           `json:"count,omitempty"`    // of all services
+	AtLeast  bool          `json:"at_least,omitempty"`
+	Members  []member      `json:"members"`
+	Episodes []episode     `json:"episodes"` // at least one, oldest first
+	Notes    []Step        `json:"notes,omitempty"`
+	NotesCut bool          `json:"notes_cut,omitempty"`
+	Rows     rows          `json:"rows,omitempty"` // fewer than Count: an older release recorded it, or there was no room
 
 	// Dropped says that the journal may lack other incidents that ended up to this time. It is a part of an entry, so
 	// that it reaches the file and the other nodes.

@@ -8,7 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -26,7 +26,7 @@ func (e *entry) readEvents(records []explain.Record) {
 		case x.Lead != nil && at.After(e.began().Add(-settling)) && x.Lead.Term > firstTerm:
 			e.note(at, stepLeader, "Node "+x.Lead.Node+" becomes the leader, after an election or a restart.")
 		case e.isOrderFor(x) && !beginsTerm(x, records[:i]):
-			what := status.EventSentence(explain.Record{Event: *x, Omitted: explain.Omitted{Services: records[i].Omitted.Services}})
+			what := eventtext.Sentence(explain.Record{Event: *x, Omitted: explain.Omitted{Services: records[i].Omitted.Services}})
 			e.note(at, stepOrder, humanize.Shorten(what, maxOrderText))
 		}
 	}

@@ -38,12 +38,10 @@ func (e *entry) reportWithin(names []string, q Query, now time.Time) Incident {
 func (e *entry) privateEntry(r row) *entry {
 	p := r.Episode
 	p.Harm.Text, p.EndText = r.name+": clients may get a failing address, or no address.", "The problem is over."
+	clientsFailed := !p.Harm.From.IsZero() || p.Before.Impact == ImpactOutage
 	out := &entry{
-		ID: e.ID, Title: r.name + " had a problem", Level: status.LevelWarning, Episodes: []episode{p},
+		ID: e.ID, Title: r.name + " had a problem", Level: status.LevelOfFailure(clientsFailed), Episodes: []episode{p},
 		Cause: cmp.Or(strings.Join(r.Reasons, " "), "A token that is not limited to names shows the cause."),
-	}
-	if !p.Harm.From.IsZero() || p.Before.Impact == ImpactOutage {
-		out.Level = status.LevelOutage
 	}
 	if len(r.failed) > 0 {
 		out.Title = humanize.Names(addressTexts(r.failed), maxAddresses) + " failed"

@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // hitsOf leaves out the brief problems that accompany failed endpoints. A write that fails once may name healthy services.
 func (m *moment) hitsOf(faults status.Faults) map[string]status.Hit {
 	if len(faults.Endpoints()) > 0 {
-		faults = immutable.Filter(faults, func(f *status.Fault) bool { return m.counts(f) || f.Level == status.LevelOutage })
+		faults = immutable.Filter(faults, func(f *status.Fault) bool { return m.counts(f) || f.Level == problem.LevelOutage })
 	}
 	return faults.Hits()
 }

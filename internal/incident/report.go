@@ -10,7 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -41,7 +41,7 @@ type Incident struct {
 	ID       string        `json:"id"`
 	Title    string        `json:"title" doc:"What failed."`
 	Cause    string        `json:"cause" doc:"Who saw what. Failures with another cause follow, each with its number."`
-	Level    status.Level  `json:"level" enum:"outage,warning" doc:"The worst level of its problems, however briefly."`
+	Level    problem.Level `json:"level" enum:"outage,warning" doc:"The worst level of its problems, however briefly."`
 	Impact   Impact        `json:"impact" enum:"outage,failover,unknown,none" doc:"outage: failing addresses stayed in an answer, or none was left; failover: rota removed them; none: they were in no answer."`
 	Clients  string        `json:"clients" doc:"The impact in words."`
 	Affected time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers are known to have given such answers. Caches add the TTL."`

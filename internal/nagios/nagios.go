@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -27,13 +29,13 @@ func (c Code) String() string {
 	return [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[c]
 }
 
-var codes = map[status.Level]Code{
-	status.LevelOutage: Critical, status.LevelWarning: Warning, status.LevelUnknown: Unknown,
-	status.LevelNote: OK, status.LevelOK: OK,
+var codes = map[problem.Level]Code{
+	problem.LevelOutage: Critical, problem.LevelWarning: Warning, problem.LevelUnknown: Unknown,
+	problem.LevelNote: OK, problem.LevelOK: OK,
 }
 
 // All returns the status of the whole installation with the worst services first, and the number of those that are OK.
-func All(services []status.ServiceView, problems []status.Problem) (code Code, line string, good int) {
+func All(services []status.ServiceView, problems []problem.Problem) (code Code, line string, good int) {
 	if len(services) == 0 {
 		return Warning, "no service is configured", 0
 	}
@@ -69,21 +71,21 @@ func All(services []status.ServiceView, problems []status.Problem) (code Code, l
 }
 
 // isShownWithServices reports whether a problem affects a service whose level is as bad as its own.
-func isShownWithServices(p *status.Problem, services []status.ServiceView) bool {
-	affects := p.Affects()
+func isShownWithServices(p *problem.Problem, services []status.ServiceView) bool {
+	affects := status.Affects(p)
 	return slices.ContainsFunc(services, func(s status.ServiceView) bool { return s.Level.Compare(p.Level) <= 0 && affects(&s) })
 }
 
 // Service returns the status of one service.
-func Service(s *status.ServiceView, problems []status.Problem) (Code, string) {
+func Service(s *status.ServiceView, problems []problem.Problem) (Code, string) {
 	return codes[s.Level], describer(problems)(s)
 }
 
 // describer returns a function that says how many endpoints of a service are up, and which problems affect it.
-func describer(problems []status.Problem) func(*status.ServiceView) string {
+func describer(problems []problem.Problem) func(*status.ServiceView) string {
 	affects := make([]func(*status.ServiceView) bool, len(problems))
 	for i := range problems {
-		affects[i] = problems[i].Affects()
+		affects[i] = status.Affects(&problems[i])
 	}
 	return func(s *status.ServiceView) string {
 		var why []string
@@ -101,8 +103,8 @@ func describer(problems []status.Problem) func(*status.ServiceView) string {
 				continue
 			}
 			remembered = remembered || p.StopsVerdicts() && !p.Alone
-			ofEndpoints := p.Scope == status.ScopeServices && status.KindOf(p.Kind).Rank > 0 && p.Node == "" // not the leader's report
-			if !ofEndpoints || len(s.Failing) == 0 {                                                         // Failing says more, and the API lists only the worst problems
+			ofEndpoints := p.Scope == problem.ScopeServices && problem.TraitsOf(p.Kind).Rank > 0 && p.Node == "" // not the leader's report
+			if !ofEndpoints || len(s.Failing) == 0 {                                                             // Failing says more, and the API lists only the worst problems
 				why = append(why, p.Brief())
 			}
 		}
@@ -131,10 +133,11 @@ func remarks(s *status.ServiceView) []string {
 	add(s.AwaitsFailback, "to end the failover: `rota failback %s`, but %s", text.ShellWord(s.Service), status.FailbackCondition)
 	add(len(s.Trials) > 0, "no endpoint has passed %s yet, so this check is not used", strings.Join(s.Trials, ", "))
 	add(len(s.Publish) == 0, "it is published nowhere")
-	add(s.Status == "disabled", "it is disabled in the configuration")
+	add(s.Status == selection.ServiceDisabled, "it is disabled in the configuration")
 	add(s.ExpectedDown > 0, "%d down, as expected", s.ExpectedDown)
 	add(s.Held > 0, "%d with an override", s.Held)
-	add(slices.Contains([]string{"standby", "dry-run", "released"}, s.Blocked), "%s", s.Obstacle)
+	isNoProblem := s.Blocked == status.ZoneStandby || s.Blocked == status.ZoneDryRun || s.Blocked == status.ZoneReleased
+	add(isNoProblem, "%s", s.Obstacle)
 	return out
 }
 

@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // If one host takes down a hundred services, they have one common message. It has the reason also if no listed problem does.
 func TestNagiosOfAll(t *testing.T) {
-	service := func(name string, level status.Level, up int) status.ServiceView {
+	service := func(name string, level problem.Level, up int) status.ServiceView {
 		return status.ServiceView{
 			Service: name, Level: level, Up: up, Endpoints: 2, Publish: []string{"bind"},
 			Failing: []string{"192.0.2.9: down since 02:15Z, connect: refused"},
@@ -18,9 +19,9 @@ func TestNagiosOfAll(t *testing.T) {
 	}
 	var all []status.ServiceView
 	for i := range 100 {
-		all = append(all, service(fmt.Sprintf("w%d.example.org", i), status.LevelWarning, 1))
+		all = append(all, service(fmt.Sprintf("w%d.example.org", i), problem.LevelWarning, 1))
 	}
-	all = append(all, service("ok.example.org", status.LevelOK, 2), service("www.example.org", status.LevelOutage, 0))
+	all = append(all, service("ok.example.org", problem.LevelOK, 2), service("www.example.org", problem.LevelOutage, 0))
 	code, text, good := All(all, nil)
 	want := "1 of 102 services OK; CRITICAL for www.example.org: 0 of 2 endpoints up; 192.0.2.9: down"
 	if code != Critical || good != 1 || !strings.HasPrefix(text, want) || !strings.Contains(text, "WARNING for w0.example.org and 99 more: ") {

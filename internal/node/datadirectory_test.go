@@ -12,7 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/notify"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -24,7 +24,7 @@ func keptFiles(m *nodetest.Node, name string) []string {
 }
 
 func warnsOf(m *nodetest.Node, path string) bool {
-	return slices.ContainsFunc(m.Problems(), func(p status.Problem) bool { return strings.Contains(p.Cause, path) })
+	return slices.ContainsFunc(m.Problems(), func(p problem.Problem) bool { return strings.Contains(p.Cause, path) })
 }
 
 func hasNotifiedOf(c *nodetest.Cluster, text string) bool {

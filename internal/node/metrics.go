@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
@@ -170,8 +171,8 @@ func whyStopped(s publish.Status, z publish.ZoneStatus) []string {
 		out = append(out, string(provider.CodeDryRun))
 	}
 	for _, r := range z.Reasons {
-		if why := reasonState(r); why != "failing" && !slices.Contains(out, why) {
-			out = append(out, why)
+		if why := reasonState(r); why != status.ZoneFailing && !slices.Contains(out, string(why)) {
+			out = append(out, string(why))
 		}
 	}
 	return out
@@ -254,12 +255,13 @@ func dnsWatchMetrics(m api.MetricWriter, zones []witness.ZoneStatus, differ []wi
 		}
 		states, codes := map[string]int{}, map[string]int{}
 		for _, s := range z.Servers {
-			states[s.State]++
+			states[string(s.State)]++
 		}
 		for _, f := range z.Findings {
 			codes[f.Code]++
 		}
-		for _, s := range witness.States() {
+		allStates, _ := witness.ServerState("").Enum()
+		for _, s := range allStates {
 			m.Gauge("rota_proof_servers", "Authoritative addresses by how they answer.", float64(states[s]), append(labels, "state", s)...)
 		}
 		for _, c := range witness.Codes() {

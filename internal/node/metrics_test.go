@@ -32,6 +32,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/witness"
@@ -54,7 +55,7 @@ func (b fullNode) Collect(out chan<- prometheus.Metric) {
 	answerMetrics(m, slices.Values([]traffic.Total{{Service: "www.example.org.", Endpoint: "192.0.2.1"}}))
 	missingKeyMetric(m, false)
 	notifyMetrics(m, []notify.Status{{Name: "ops"}})
-	problemMetrics(m, map[status.ProblemClass]int{{Kind: "node", Level: status.LevelWarning, Trouble: rota.TroubleLogFile}: 1})
+	problemMetrics(m, map[status.ProblemClass]int{{Kind: "node", Level: problem.LevelWarning, Trouble: rota.TroubleLogFile}: 1})
 	kubernetesMetrics(m, kube.Status{Source: "kubernetes"})
 	portMetrics(m, link.PortStats{Refused: map[link.Reason]uint64{link.NotTLS: 1}}, time.Now(), time.Now())
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -207,7 +206,7 @@ func (k *strictNames) troubles() []rota.Trouble {
 	if len(names) == 0 {
 		return nil
 	}
-	listed := humanize.Names(status.ShortNames(names), 3)
+	listed := humanize.Names(rota.ShortNames(names), 3)
 	if !k.overdue.Load() {
 		const cause = "it has just started, and answers SERVFAIL for %s until it has caught up with a leader"
 		t := rota.Troublef(rota.TroubleStrictCatchingUp, cause, listed)

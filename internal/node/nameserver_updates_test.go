@@ -20,7 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -96,7 +96,7 @@ func TestUpdatesInCluster(t *testing.T) {
 	}
 	testhelp.Until(t, "refusals are counted", func() bool { return inside(to).dns.Stats().Updates["REFUSED"] == 3 })
 	if !slices.ContainsFunc(inside(to).mode.Records(0, 0), func(r explain.Record) bool {
-		return r.Event.Actor == "key:rota" && strings.Contains(status.EventText(r), `TXT "token"; REFUSED: the prerequisite`)
+		return r.Event.Actor == "key:rota" && strings.Contains(eventtext.Summary(r), `TXT "token"; REFUSED: the prerequisite`)
 	}) {
 		t.Error("no event has the prerequisite that failed")
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
@@ -210,7 +211,7 @@ func refusedWrite(r *provider.Reason) readiness.Evidence {
 	switch {
 	case r.Code == provider.CodeReleased:
 		out.Cure, out.Passing = "let rota write the zone again with `rota import`", true
-	case reasonState(r) == "failing":
+	case reasonState(r) == status.ZoneFailing:
 		out.Passing = r.Transient || r.Code == provider.CodeConflict
 	default:
 		return readiness.Evidence{}

@@ -30,6 +30,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
@@ -68,7 +69,7 @@ func (n *notifications) view() notify.View {
 	v.Cluster, v.Line = s.Cluster, n.line
 	all := sync.OnceValue(n.problemsToTell)
 	commands := sync.OnceValue(n.commands)
-	lastCommand := func(kind, about string) time.Time { return commands().Last(kind, about) }
+	lastCommand := func(kind problem.Kind, about string) time.Time { return commands().Last(kind, about) }
 	if term != 0 {
 		v.All = notify.Topic{Keeper: fmt.Sprintf("term %d", term), Problems: all, Memory: n.committed().Told, Store: n.storeTold}
 		v.All.LastCommand = lastCommand
@@ -122,12 +123,12 @@ func ownProblems(all []notify.Notice, st *state.State, node string) (out []notif
 		ownFileIsDamaged := p.TroubleKind == rota.TroubleDamagedFile && p.Node == node // it may have lost commands with --here
 		withholdsNames := p.TroubleKind == rota.TroubleStrictUnknown && p.Node == node
 		isOfServices := p.Named() != nil
-		isOfDNS := p.ZonesFail() || p.Kind == "failing"
+		isOfDNS := p.ZonesFail() || p.Kind == problem.KindFailing
 		isOfNode := p.StopsVerdicts() || ownFileIsDamaged || withholdsNames
 		if !isOfServices && !isOfDNS && !isOfNode {
 			continue
 		}
-		isAboutOwnAnswers := p.Kind == "dead" || withholdsNames || slices.ContainsFunc(p.Named(), alone)
+		isAboutOwnAnswers := p.Kind == problem.KindDead || withholdsNames || slices.ContainsFunc(p.Named(), alone)
 		isDNSForLeader := isOfDNS && !st.DecidesAlone()
 		isForLeader := p.IsUnready() || isDNSForLeader || isOfServices && !isAboutOwnAnswers
 		p.Muted = p.Muted || isForLeader
@@ -223,7 +224,7 @@ func (n *notifications) metrics(m api.MetricWriter) {
 func problemMetrics(m api.MetricWriter, counts map[status.ProblemClass]int) {
 	for c, count := range counts {
 		m.Gauge("rota_problems", "Problems that rota status lists now.", float64(count),
-			"kind", c.Kind, "level", string(c.Level), "trouble", string(c.Trouble))
+			"kind", string(c.Kind), "level", string(c.Level), "trouble", string(c.Trouble))
 	}
 }
 

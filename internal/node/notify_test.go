@@ -2,9 +2,7 @@ package node
 
 import (
 	"net/netip"
-	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,11 +12,12 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // Every kind of problem can be told, except that a service has no verdicts yet, and that somebody removed it from the configuration.
 func TestEveryKindCanBeTold(t *testing.T) {
-	field, _ := reflect.TypeFor[status.Problem]().FieldByName("Kind")
+	kinds, _ := problem.Kind("").Enum()
 	c := parsed(t, `node: {data_dir: %q}
 services: {}
 notify: [{type: command, command: [cat], on: [service_down, service_panic, service_degraded, too_many_up, failover, failback_waits, failover_not_ready, publish_failed, change_held, dns_differs, undecided, frozen, vantage_silent, node_trouble]}]
@@ -29,7 +28,7 @@ notify: [{type: command, command: [cat], on: [service_down, service_panic, servi
 			t.Errorf("%s stands for no kind", word)
 		}
 	}
-	for _, kind := range strings.Split(field.Tag.Get("enum"), ",") {
+	for _, kind := range kinds {
 		if kind != "warmup" && kind != "removed" && !slices.Contains(told, kind) {
 			t.Errorf("no word of notify.on stands for %s", kind)
 		}

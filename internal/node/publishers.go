@@ -194,7 +194,7 @@ func (c *currentConfig) publisherStatus() []status.PublisherStatus {
 			view.Zones = append(view.Zones, publishedZone(s, z))
 		}
 		for _, r := range s.Lost {
-			view.Zones = append(view.Zones, status.PublishedZone{State: "failing", Error: r.Error()})
+			view.Zones = append(view.Zones, status.PublishedZone{State: status.ZoneFailing, Error: r.Error()})
 		}
 		out = append(out, view)
 	}
@@ -217,7 +217,7 @@ func failingNames(reasons []*provider.Reason) []rota.Name {
 	var out []rota.Name
 	for _, r := range reasons {
 		switch {
-		case reasonState(r) != "failing":
+		case reasonState(r) != status.ZoneFailing:
 		case r.Name == "":
 			return nil
 		case !slices.Contains(out, r.Name):
@@ -237,37 +237,43 @@ func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone 
 		view.Damage, view.Damaged = text.Clean(z.Damage.Error()), z.Damaged
 		view.Notes = append([]string{view.Damage}, view.Notes...)
 	}
-	state, why := "", (*provider.Reason)(nil)
+	state, why := status.ZoneState(""), (*provider.Reason)(nil)
 	for _, r := range z.Reasons {
-		if s := reasonState(r); state == "" || s == "failing" && state != s {
+		if s := reasonState(r); state == "" || s == status.ZoneFailing && state != s {
 			state, why = s, r
 		}
 	}
 	switch {
 	case !s.Leading:
-		view.State = "standby"
+		view.State = status.ZoneStandby
 	case state != "":
 		view.State, view.Error, view.Code = state, why.Error(), string(why.Code)
-		if state == "failing" {
+		if state == status.ZoneFailing {
 			view.Since, view.Names = z.FailingSince, failingNames(z.Reasons)
 		}
 	case z.LastTry.IsZero():
-		view.State = "unread"
+		view.State = status.ZoneUnread
 	case z.Drift > 0:
-		view.State = "pending"
+		view.State = status.ZonePending
 	default:
-		view.State = "in-step"
+		view.State = status.ZoneInStep
 	}
 	return view
 }
 
 // reasonState returns the state that the API shows for a reason. What a person decided is not "failing".
-func reasonState(r *provider.Reason) string {
+func reasonState(r *provider.Reason) status.ZoneState {
 	switch r.Code {
-	case provider.CodeHeld, provider.CodeFrozen, provider.CodeDryRun, provider.CodeReleased:
-		return string(r.Code)
+	case provider.CodeHeld:
+		return status.ZoneHeld
+	case provider.CodeFrozen:
+		return status.ZoneFrozen
+	case provider.CodeDryRun:
+		return status.ZoneDryRun
+	case provider.CodeReleased:
+		return status.ZoneReleased
 	}
-	return "failing"
+	return status.ZoneFailing
 }
 
 // plan asks all publishers, or one, what they would write now. They are asked at the same time.
@@ -299,7 +305,7 @@ func (pb *publishing) plan(ctx context.Context, publisher string) ([]api.Plan, e
 			var failing []string
 			for _, r := range z.Reasons {
 				view.Reasons = append(view.Reasons, api.PlanReason{Code: string(r.Code), Name: r.Name, Text: r.Error(), Transient: r.Transient})
-				if reasonState(r) == "failing" {
+				if reasonState(r) == status.ZoneFailing {
 					failing = append(failing, r.Error())
 				}
 			}

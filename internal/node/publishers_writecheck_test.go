@@ -20,7 +20,6 @@ import (
 	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -220,7 +219,7 @@ func TestTroubleOfAPublisherNamesItsZones(t *testing.T) {
 		fault := publish.Fault{Zone: "example.net.", Reason: &provider.Reason{Code: c.code}, Source: publish.FoundByTrial, Confirmed: true}
 		results := trialResults{Publishers: []publish.AccessReport{{Publisher: "bind", Zones: c.tried, Faults: []publish.Fault{fault}}}}
 		concerned := results.troubles("ams", false)[0].Concerns
-		if got := fmt.Sprint(concerned.Publisher, " ", status.ShortNames(concerned.Zones)); got != c.want {
+		if got := fmt.Sprint(concerned.Publisher, " ", rota.ShortNames(concerned.Zones)); got != c.want {
 			t.Errorf("%s in one of %d zones: got %q, want %q", c.code, c.tried, got, c.want)
 		}
 	}

@@ -57,7 +57,7 @@ func (n *Node) FailingPublishers() []string {
 	var out []string
 	for _, p := range n.publisherStatus() {
 		for _, z := range p.Zones {
-			if z.State == "failing" {
+			if z.State == status.ZoneFailing {
 				out = append(out, fmt.Sprintf("publisher %s, zone %s: %s", p.Publisher, cmp.Or(z.Zone.Short(), "?"), z.Error))
 			}
 		}

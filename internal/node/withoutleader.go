@@ -22,7 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
 )
@@ -183,7 +183,7 @@ func (l *localDecider) note(before, after *state.State, in leader.LocalInput) {
 	if !before.DecidesAlone() && !after.DecidesAlone() {
 		return
 	}
-	r := explain.Record{Event: state.Event{Kind: status.EventLocal, ID: cluster.NewID(), Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
+	r := explain.Record{Event: state.Event{Kind: eventtext.EventLocal, ID: cluster.NewID(), Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
 	for _, t := range explain.Transitions(before, after) {
 		if before.DecidedLocally(t.Service) || after.DecidedLocally(t.Service) {
 			r.Transitions = append(r.Transitions, t)

@@ -18,7 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -230,7 +230,7 @@ func (s *localSync) noteDropped(e state.Event, outdated []string, refusal error)
 	if refusal == nil && len(outdated) < len(e.Subjects()) {
 		result = "counts only in part"
 	}
-	text := fmt.Sprintf("the %s by %s (%s) %s: %s", e.Kind, status.ActorText(e.Actor), e.Reason, result, why)
+	text := fmt.Sprintf("the %s by %s (%s) %s: %s", e.Kind, eventtext.Actor(e.Actor), e.Reason, result, why)
 	kept := *cmp.Or(s.dropped.Load(), new([]droppedOrder))
 	s.dropped.Store(new(append(slices.Clone(kept[max(0, len(kept)-maxDropped+1):]), droppedOrder{time.Now(), text})))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -127,7 +128,7 @@ func TestOrdersHereTakeEffectTogether(t *testing.T) {
 			if e := r.Event; e.Kind.CanWait() {
 				orders = append(orders, fmt.Sprint(e.Kind, " ", r.Following, r.Refused, e.Following))
 				if slices.ContainsFunc(r.Transitions, func(x explain.Transition) bool { return slices.Contains(x.After, nodetest.MainSite) }) {
-					t.Errorf("the drained address is back: %s", status.EventText(r))
+					t.Errorf("the drained address is back: %s", eventtext.Summary(r))
 				}
 			}
 		}

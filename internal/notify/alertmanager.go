@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/settings"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // Alertmanager posts an alert for each problem to the API v2 of Prometheus' Alertmanager.
@@ -92,8 +92,8 @@ type alert struct {
 }
 
 // alertSeverities are those of config/alerts.yaml.
-var alertSeverities = map[status.Level]string{
-	status.LevelOutage: "critical", status.LevelWarning: "warning", status.LevelUnknown: "warning", status.LevelNote: "info",
+var alertSeverities = map[problem.Level]string{
+	problem.LevelOutage: "critical", problem.LevelWarning: "warning", problem.LevelUnknown: "warning", problem.LevelNote: "info",
 }
 
 var notInLabelName = regexp.MustCompile(`[^a-zA-Z0-9_]`)
@@ -103,7 +103,7 @@ func newAlert(id string, of Alert) alert {
 	h.Write([]byte(id))
 	labels := map[string]string{"alertname": "RotaProblem", "problem": id}
 	if of.Incident != "" {
-		labels["incident"], labels["kind"], labels["level"], labels["severity"] = of.Incident, of.Kind, string(of.Level), alertSeverities[of.Level]
+		labels["incident"], labels["kind"], labels["level"], labels["severity"] = of.Incident, string(of.Kind), string(of.Level), alertSeverities[of.Level]
 	}
 	for _, name := range slices.Sorted(maps.Keys(of.Labels)) { // of two names that become equal, always the same one wins
 		labels["label_"+notInLabelName.ReplaceAllString(name, "_")] = of.Labels[name]

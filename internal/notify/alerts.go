@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // A pager calls somebody only for an alert that it does not know yet: PagerDuty by its key, Alertmanager by its labels. So a problem that gets worse
@@ -17,8 +18,8 @@ import (
 // Alert is how pagers know a problem. The zero value is the alert of an older release, which has only the id of the problem.
 type Alert struct {
 	Incident string            `json:"incident,omitempty"` // the same for the problems of one cause
-	Kind     string            `json:"kind,omitempty"`
-	Level    status.Level      `json:"level,omitempty"`
+	Kind     problem.Kind      `json:"kind,omitempty"`
+	Level    problem.Level     `json:"level,omitempty"`
 	Urgent   bool              `json:"urgent,omitempty"` // as status.Finding.Urgent
 	Labels   map[string]string `json:"labels,omitempty"` // of the service
 }
@@ -41,7 +42,7 @@ func (e *Entry) alerts() []Alert {
 
 // alertFor returns the alert for the present state of the problem. It has no incident if it needs a new one.
 func (e *Entry) alertFor(o *Open) (_ Alert, known bool) {
-	sent, now := e.alerts(), Alert{Kind: o.Kind, Level: cmp.Or(o.Level, status.KindOf(o.Kind).Level), Urgent: e.urgent}
+	sent, now := e.alerts(), Alert{Kind: o.Kind, Level: cmp.Or(o.Level, problem.TraitsOf(o.Kind).Level), Urgent: e.urgent}
 	if len(sent) == 0 {
 		return now, false
 	}

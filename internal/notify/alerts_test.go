@@ -170,7 +170,7 @@ func TestPagersHearWhenItGetsWorse(t *testing.T) {
 	}{{"degraded a,silent b", 2, 2}, {"panic a", 3, 3}, {"down a", 4, 4}, {"degraded a", 4, 5}, {"down a", 5, 6}} {
 		var found []Notice
 		for text := range strings.SplitSeq(c.problems, ",") {
-			found = append(found, problem(text))
+			found = append(found, noticeWith(text))
 		}
 		if p.tell(found, time.Hour, true, true); p.calls != c.calls || p.newAlerts != c.newAlerts || len(p.incidents) != len(found) || len(p.alerts) != len(found) {
 			t.Fatalf("%+v: %+v", c, p)
@@ -187,7 +187,7 @@ func TestNoAlertIsLeftBehind(t *testing.T) {
 			found = nil
 			for _, name := range []string{"a", "b", "c"} {
 				if kind := []string{"", "degraded", "dead", "panic", "down"}[r.IntN(5)]; kind != "" {
-					found = append(found, problem(kind+" "+name))
+					found = append(found, noticeWith(kind+" "+name))
 				}
 			}
 			if p.tell(found, time.Duration(r.IntN(20))*time.Minute, r.IntN(4) > 0, r.IntN(3) > 0); r.IntN(5) == 0 {
@@ -308,7 +308,7 @@ func TestLateAlertsHaveLabels(t *testing.T) {
 func TestLateAlertOutlastsTheGroupInterval(t *testing.T) {
 	const groupInterval = 5 * time.Minute
 	for name, wasTried := range map[string]bool{"no message could leave": false, "the message was lost": true} {
-		found, felt, late := []Notice{problem("down a")}, t0.Add(time.Minute), t0.Add(3*time.Minute)
+		found, felt, late := []Notice{noticeWith("down a")}, t0.Add(time.Minute), t0.Add(3*time.Minute)
 		memory := Memory{}.Look(t0, found, timing).Look(felt, found, timing)
 		if wasTried {
 			memory, _ = memory.Before(memory.Next(felt, found, timing))
@@ -328,7 +328,7 @@ func TestLateAlertOutlastsTheGroupInterval(t *testing.T) {
 // The message whose reply was lost may have arrived, and its alert then fires for a day unless an end in the past follows.
 func TestLateAlertIsEndedAfterwards(t *testing.T) {
 	for _, unreachableFor := range []time.Duration{3 * time.Minute, 3 * time.Hour} {
-		found, felt, late := []Notice{problem("down a")}, t0.Add(time.Minute), t0.Add(unreachableFor)
+		found, felt, late := []Notice{noticeWith("down a")}, t0.Add(time.Minute), t0.Add(unreachableFor)
 		memory := Memory{}.Look(t0, found, timing).Look(felt, found, timing)
 		memory, _ = memory.Before(memory.Next(felt, found, timing))
 		memory = memory.Look(felt.Add(lookEvery), nil, timing)
@@ -353,7 +353,7 @@ func TestConfirmedAlertEndsAtOnceAfterARestart(t *testing.T) {
 		m, _ = m.Before(news)
 		return m.After(now, news)
 	}
-	first, second := []Notice{failedOver("a")}, []Notice{problem("down b")}
+	first, second := []Notice{failedOver("a")}, []Notice{noticeWith("down b")}
 	told, restart := t0.Add(time.Minute), t0.Add(10*time.Minute)
 	stored, err := json.Marshal(tell(Memory{}.Look(t0, first, timing).Look(told, first, timing), told, first))
 	if err != nil {

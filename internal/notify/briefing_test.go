@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -102,7 +103,7 @@ func TestWhoLearnsOfTheLastResort(t *testing.T) {
 		}
 		for _, m := range got {
 			statustest.Mentions(t, m.Title, "Do not stop "+standbyServer)
-			if level := m.Problems[0].Level; level != status.LevelWarning {
+			if level := m.Problems[0].Level; level != problem.LevelWarning {
 				t.Errorf("%s: the level is %s", on, level)
 			}
 		}

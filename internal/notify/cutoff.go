@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // If a node's own line fails, all its checks fail although the servers may work. The node cannot tell that from an outage,
@@ -111,7 +112,7 @@ func (m Memory) withCutOff(node string, since, until time.Time) Memory {
 	e := Entry{
 		ID:     cutOffID(node),
 		Name:   node + " was cut off from its endpoints and from this receiver, and does not know what clients got",
-		missed: episode{harm: failover, kind: "node", since: since, until: until}, // that harm has the level of a warning
+		missed: episode{harm: failover, kind: problem.KindNode, since: since, until: until}, // that harm has the level of a warning
 	}
 	m = m.withoutCutOff(node)
 	m.Entries = append(m.Entries, e)

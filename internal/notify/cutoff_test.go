@@ -174,7 +174,7 @@ func TestDeadSiteIsNoLostLine(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				a, b := problem("down a"), problem("degraded b")
+				a, b := noticeWith("down a"), noticeWith("degraded b")
 				a.Since = w.begun.Add(c.outage)
 				b.FailedOver, b.Since = true, w.begun
 				c.failover(b.Finding)

@@ -3,7 +3,7 @@ package notify
 import (
 	"time"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // This file has all durations of the package. How long a problem must last before it is told is in internal/status.
@@ -15,7 +15,7 @@ const (
 
 	// passingFor is how long a problem may appear in an ordinary change: after a start, or between a command and the write
 	// that follows it.
-	passingFor = status.PassingFor
+	passingFor = problem.PassingFor
 
 	// minPause keeps people from being flooded. It is the time between two messages, and the time for which a problem must
 	// be away before it is over. The former doubles up to maxPause while messages follow each other. The latter doubles up

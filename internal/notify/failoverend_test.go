@@ -4,14 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 func TestEndOfAFailoverWaitsForItsOtherNames(t *testing.T) {
 	told := func(id, now, incident string) Entry {
 		return Entry{
-			ID: id, Told: "degraded", Now: now, Times: 1, Changed: t0, Alerts: []Alert{{Incident: incident}},
-			level: status.LevelWarning, toldLevel: status.LevelWarning, urgent: true, toldUrgent: true,
+			ID: id, Told: "degraded", Now: problem.Kind(now), Times: 1, Changed: t0, Alerts: []Alert{{Incident: incident}},
+			level: problem.LevelWarning, toldLevel: problem.LevelWarning, urgent: true, toldUrgent: true,
 		}
 	}
 	back := told("a", "", "main")

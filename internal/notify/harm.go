@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // harm is what clients notice of a problem. Higher is worse.
@@ -19,9 +20,9 @@ const (
 
 func harmOf(f *status.Finding) harm { return harmAt(f.Level, f.FailedOver) }
 
-func harmAt(level status.Level, failedOver bool) harm {
+func harmAt(level problem.Level, failedOver bool) harm {
 	switch {
-	case level == status.LevelOutage:
+	case level == problem.LevelOutage:
 		return outage
 	case failedOver:
 		return failover
@@ -29,11 +30,11 @@ func harmAt(level status.Level, failedOver bool) harm {
 	return noHarm
 }
 
-func (h harm) level() status.Level {
+func (h harm) level() problem.Level {
 	if h == outage {
-		return status.LevelOutage
+		return problem.LevelOutage
 	}
-	return status.LevelWarning
+	return problem.LevelWarning
 }
 
 // toldHarm returns what the last message has said about clients. Below the level outage, only a failover is urgent.
@@ -41,7 +42,7 @@ func (e *Entry) toldHarm() harm {
 	if e.Told == "" {
 		return noHarm
 	}
-	return harmAt(cmp.Or(e.toldLevel, status.KindOf(e.Told).Level), e.toldUrgent)
+	return harmAt(cmp.Or(e.toldLevel, problem.TraitsOf(e.Told).Level), e.toldUrgent)
 }
 
 // triedHarm returns what the last attempt has said about clients, whether it has arrived or not.
@@ -64,7 +65,7 @@ func (e *Entry) knownHarm() harm {
 // episode is a time in which clients have noticed the same harm. It is not stored, so it ends with the term of a leader.
 type episode struct {
 	harm         harm
-	kind         string
+	kind         problem.Kind
 	was          string            // as in Entry
 	labels       map[string]string // of the service
 	since, until time.Time         // the first and the last look that found it

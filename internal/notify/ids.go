@@ -3,7 +3,7 @@ package notify
 import (
 	"strings"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -14,8 +14,8 @@ func (p *Notice) IDs() []string {
 		switch {
 		case isOfService(p.Kind):
 			out[i] = "service " + name
-		case p.Kind != "node":
-			out[i] = p.Kind + " " + name
+		case p.Kind != problem.KindNode:
+			out[i] = string(p.Kind) + " " + name
 		case p.TroubleKind == "": // the text may have numbers that change
 			cause, _ := humanize.CauseOf(strings.TrimPrefix(name, p.Subject), true)
 			out[i] = "node " + p.Subject + cause
@@ -27,14 +27,16 @@ func (p *Notice) IDs() []string {
 	return out
 }
 
-func isOfService(kind string) bool { return kind == warmup || status.KindOf(kind).Rank > 0 }
+func isOfService(kind problem.Kind) bool {
+	return kind == problem.KindWarmup || problem.TraitsOf(kind).Rank > 0
+}
 
 // shareIDs gives the problem that a node cannot decide the same id and kind on all nodes. Its texts still name the node.
 func shareIDs(found []Notice) {
 	for i := range found {
 		if p := &found[i]; p.StopsVerdicts() {
 			p.Finding = new(*p.Finding) // other receivers have the same one
-			p.Kind, p.About = "undecided", []string{"the cluster"}
+			p.Kind, p.About = problem.KindUndecided, []string{"the cluster"}
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -59,7 +60,7 @@ func TestTroubleIsKnownByKindNodeAndSubject(t *testing.T) {
 		w.run(t, func(*Notifier) {
 			for _, fan.Cause = range []string{"a fan has stopped", "clients get a dead address", rota.NothingDecided} {
 				found := troubleNotices(t, fan)
-				if len(found) != 1 || found[0].Level != status.LevelWarning || found[0].IDs()[0] != "node fra fan left" {
+				if len(found) != 1 || found[0].Level != problem.LevelWarning || found[0].IDs()[0] != "node fra fan left" {
 					t.Errorf("%q is not one warning with the same id", fan)
 				}
 				w.set(func() { w.notices = found })

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -45,7 +46,7 @@ type occasion struct {
 	from, until time.Time
 }
 
-func occasionOf(kind, name string, from, until time.Time) occasion {
+func occasionOf(kind problem.Kind, name string, from, until time.Time) occasion {
 	if !isOfService(kind) {
 		return occasion{}
 	}

@@ -6,17 +6,18 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // sighting is what one look has found of one id.
 type sighting struct {
 	worst *status.Finding // of those that the receiver wants to know; nil: there is none
 	name  string
-	about int    // the position of name in worst.About
-	muted string // the kind of a problem that it does not want to know
+	about int          // the position of name in worst.About
+	muted problem.Kind // the kind of a problem that it does not want to know
 }
 
-func (x sighting) kind() string {
+func (x sighting) kind() problem.Kind {
 	if x.worst == nil {
 		return ""
 	}
@@ -24,8 +25,8 @@ func (x sighting) kind() string {
 }
 
 // hides reports whether the look cannot tell that a problem of a kind is over.
-func (x sighting) hides(kind string) bool {
-	lacksVerdicts := x.muted == warmup
+func (x sighting) hides(kind problem.Kind) bool {
+	lacksVerdicts := x.muted == problem.KindWarmup // which proves neither that a service is up nor that it is down
 	mutedIsAsBad := kind != "" && rank(x.muted) >= rank(kind)
 	return x.worst == nil && (lacksVerdicts || mutedIsAsBad)
 }
@@ -42,7 +43,7 @@ func (m Memory) sightings(found []Notice) (seen map[string]sighting, order []str
 		for j, id := range p.IDs() {
 			x := seen[id]
 			switch {
-			case p.Muted || p.Kind == warmup:
+			case p.Muted || p.Kind == problem.KindWarmup:
 				x.muted = p.Kind
 			case x.worst == nil:
 				order = append(order, id)
@@ -63,7 +64,7 @@ func (m Memory) sightings(found []Notice) (seen map[string]sighting, order []str
 }
 
 // muteUnseen keeps all open problems of a kind open, because a finding may be about them without naming them.
-func (m Memory) muteUnseen(seen map[string]sighting, kind string) {
+func (m Memory) muteUnseen(seen map[string]sighting, kind problem.Kind) {
 	for i := range m.Entries {
 		e := &m.Entries[i]
 		x := seen[e.ID]
@@ -74,7 +75,7 @@ func (m Memory) muteUnseen(seen map[string]sighting, kind string) {
 	}
 }
 
-// Look returns the memory after a look at all problems. Those that are muted, or of the kind warmup, only keep what is known.
+// Look returns the memory after a look at all problems. Those that are muted, or of the kind problem.KindWarmup, only keep what is known.
 func (m Memory) Look(now time.Time, found []Notice, timing Timing) Memory {
 	seen, order := m.sightings(found)
 	entries := make([]Entry, 0, len(m.Entries))
@@ -120,7 +121,7 @@ func (e *Entry) see(now time.Time, x sighting, wait time.Duration) {
 			e.lastResort = f.LastResort && !f.OnStandby
 		}
 		e.servers = ""
-		if f.Level == status.LevelOutage {
+		if f.Level == problem.LevelOutage {
 			e.servers = f.Servers(f.About[x.about])
 		}
 		if isFirstSight { // what the receiver knows of the servers is not stored, and a restart must repeat no message
@@ -149,7 +150,7 @@ func (e *Entry) noteWordsForEnd(f *status.Finding, about int) {
 	// hours that begins or ends with a short outage was no outage of three hours.
 	was := f.PastTitle(about)
 	hasToldWords := e.open() != "" && e.Was != ""
-	isKnownAsWarning := f.Level != status.LevelOutage && e.toldLevel != status.LevelOutage
+	isKnownAsWarning := f.Level != problem.LevelOutage && e.toldLevel != problem.LevelOutage
 	if hasToldWords && (was == "" || !isKnownAsWarning) {
 		return
 	}
@@ -160,7 +161,7 @@ func (e *Entry) noteWordsForEnd(f *status.Finding, about int) {
 }
 
 // change notes that the problem has another kind now, or has come or gone.
-func (e *Entry) change(now time.Time, kind string) {
+func (e *Entry) change(now time.Time, kind problem.Kind) {
 	if e.Now == "" && (e.open() == "" || e.byCommand) {
 		e.Since, e.again, e.byCommand = now, e.open() != "", false
 	}
@@ -182,7 +183,7 @@ func (e *Entry) isWorthKeeping(now time.Time) bool {
 func (e *Entry) owesMessage() bool { return e.open() != "" || e.missed.harm != noHarm }
 
 // NoteCommands returns the memory that knows which problems a person has ended. last is as Topic.LastCommand.
-func (m Memory) NoteCommands(last func(kind, about string) time.Time) Memory {
+func (m Memory) NoteCommands(last func(kind problem.Kind, about string) time.Time) Memory {
 	m.Entries = slices.Clone(m.Entries)
 	for i := range m.Entries {
 		e := &m.Entries[i]

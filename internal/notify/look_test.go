@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // period is a time in which every look finds the same problems.
@@ -36,12 +36,12 @@ func endsAfter(periods ...period) (ends []string) {
 
 // The end names the whole duration, so it must not call a long warning an outage.
 func TestEndHasTheMildestKnownWords(t *testing.T) {
-	nameServer := func(level status.Level) []Notice {
-		p := problem("differs example.org")
-		p.Level, p.Scope, p.Zones = level, status.ScopeZones, []string{"example.org"}
+	nameServer := func(level problem.Level) []Notice {
+		p := noticeWith("differs example.org")
+		p.Level, p.Scope, p.Zones = level, problem.ScopeZones, []string{"example.org"}
 		return []Notice{p}
 	}
-	warning, outage := nameServer(status.LevelWarning), nameServer(status.LevelOutage)
+	warning, outage := nameServer(problem.LevelWarning), nameServer(problem.LevelOutage)
 	const wasDown, hadProblem = "example.org was down because of a name server problem", "example.org had a name server problem"
 	for _, c := range []struct {
 		name          string
@@ -60,9 +60,9 @@ func TestEndHasTheMildestKnownWords(t *testing.T) {
 
 // A follower learns only the first names with dead addresses from the leader.
 func TestIncompleteFindingEndsNoProblemOfItsKind(t *testing.T) {
-	alone := period{10 * time.Minute, []Notice{problem("dead a"), problem("dead b"), problem("held c")}}
+	alone := period{10 * time.Minute, []Notice{noticeWith("dead a"), noticeWith("dead b"), noticeWith("held c")}}
 	for omitsSome, wantEnds := range map[bool]int{false: 2, true: 1} {
-		atLeader := problem("dead a")
+		atLeader := noticeWith("dead a")
 		atLeader.Muted, atLeader.OmitsSome = true, omitsSome
 		if got := endsAfter(alone, period{time.Hour, []Notice{atLeader}}); len(got) != wantEnds {
 			t.Errorf("with OmitsSome %t, the ends are %q, want %d", omitsSome, got, wantEnds)

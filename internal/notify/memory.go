@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // Notice is a problem as one receiver is to hear of it.
@@ -15,15 +16,12 @@ type Notice struct {
 }
 
 // rank compares the kinds that one Entry can have. The empty kind has the lowest.
-func rank(kind string) int {
+func rank(kind problem.Kind) int {
 	if kind == "" {
 		return 0
 	}
-	return max(status.KindOf(kind).Rank, 1)
+	return max(problem.TraitsOf(kind).Rank, 1)
 }
-
-// warmup is the kind of a service without verdicts. That proves neither that it is up nor that it is down.
-const warmup = "warmup"
 
 const (
 	maxEntries = 460 // and reserve more for each step of weight, so that many problems of one kind hide no worse one
@@ -44,28 +42,28 @@ type Memory struct {
 
 // Entry is a problem that a receiver was told, or that it may be told soon.
 type Entry struct {
-	ID          string       `json:"id"` // the same as long as it is the same problem
-	Name        string       `json:"name"`
-	Told        string       `json:"kind,omitempty"`   // kind in the last message that the receiver took; empty: none, or its end
-	Tried       string       `json:"tried,omitempty"`  // kind in a later message, of the problem or of its end, which may have arrived or not
-	Since       time.Time    `json:"since,omitzero"`   // when the problem began
-	Times       int          `json:"times,omitempty"`  // how often the receiver was told that it began
-	Now         string       `json:"-"`                // present kind; empty: it is away
-	Changed     time.Time    `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
-	Alerts      []Alert      `json:"alerts,omitempty"` // that the receiver may have, the newest last
-	Waits       string       `json:"waits,omitempty"`  // kind of an untold problem whose patience has begun at Changed; see restart.go
-	Was         string       `json:"was,omitempty"`    // describes it once it is over; empty: its name and kind do
-	lastResort  bool         // in its last failover, clients got a drained server and no standby
-	held        bool         // the service has no verdicts, or the problem is muted, so Now is as it was before
-	level       status.Level // when it was last seen; empty: not by this node
-	toldLevel   status.Level // in the last message; if an older release has sent that, the first one that this node has seen
-	urgent      bool         // like level
-	toldUrgent  bool         // like toldLevel
-	toldDrained bool         // lastResort, like toldLevel
-	servers     string       // Finding.Servers during an outage; empty: there is no outage, or no server works
-	toldServers string       // servers, like toldLevel
-	ended       string       // kind whose end this node has told
-	endedAlerts []Alert      // with that
+	ID          string        `json:"id"` // the same as long as it is the same problem
+	Name        string        `json:"name"`
+	Told        problem.Kind  `json:"kind,omitempty"`   // kind in the last message that the receiver took; empty: none, or its end
+	Tried       problem.Kind  `json:"tried,omitempty"`  // kind in a later message, of the problem or of its end, which may have arrived or not
+	Since       time.Time     `json:"since,omitzero"`   // when the problem began
+	Times       int           `json:"times,omitempty"`  // how often the receiver was told that it began
+	Now         problem.Kind  `json:"-"`                // present kind; empty: it is away
+	Changed     time.Time     `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
+	Alerts      []Alert       `json:"alerts,omitempty"` // that the receiver may have, the newest last
+	Waits       problem.Kind  `json:"waits,omitempty"`  // kind of an untold problem whose patience has begun at Changed; see restart.go
+	Was         string        `json:"was,omitempty"`    // describes it once it is over; empty: its name and kind do
+	lastResort  bool          // in its last failover, clients got a drained server and no standby
+	held        bool          // the service has no verdicts, or the problem is muted, so Now is as it was before
+	level       problem.Level // when it was last seen; empty: not by this node
+	toldLevel   problem.Level // in the last message; if an older release has sent that, the first one that this node has seen
+	urgent      bool          // like level
+	toldUrgent  bool          // like toldLevel
+	toldDrained bool          // lastResort, like toldLevel
+	servers     string        // Finding.Servers during an outage; empty: there is no outage, or no server works
+	toldServers string        // servers, like toldLevel
+	ended       problem.Kind  // kind whose end this node has told
+	endedAlerts []Alert       // with that
 
 	lateAlertEnds time.Time // the end of the last of endedAlerts, if that alert was still sent as firing
 
@@ -79,7 +77,7 @@ type Entry struct {
 }
 
 // open returns the kind of problem that the receiver may believe to last, or "".
-func (e *Entry) open() string { return cmp.Or(e.Tried, e.Told) }
+func (e *Entry) open() problem.Kind { return cmp.Or(e.Tried, e.Told) }
 
 // present reports whether the problem was seen at the last look.
 func (e *Entry) present() bool { return e.Now != "" && !e.held }
@@ -124,7 +122,7 @@ func (m Memory) Resume(now time.Time) Memory {
 }
 
 // weight says how much a problem matters if there are too many, from 0 to 3: a service less than the cluster or a publisher.
-func weight(kind string) int {
+func weight(kind problem.Kind) int {
 	if isOfService(kind) {
 		return rank(kind) - 1
 	}

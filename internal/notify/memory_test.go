@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
@@ -21,10 +22,10 @@ var t0 = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
 var timing = Timing{Wait: 15 * time.Second, Repeat: 4 * time.Hour}
 
 // problem returns a problem from "KIND SUBJECT".
-func problem(text string) Notice {
+func noticeWith(text string) Notice {
 	kind, subject, _ := strings.Cut(text, " ")
 	f := &status.Finding{
-		Problem: status.Problem{Kind: kind, Subject: subject, Text: "It is so.", Next: "rota explain " + subject, Service: subject},
+		Problem: problem.Problem{Kind: problem.Kind(kind), Subject: subject, Text: "It is so.", Next: "rota explain " + subject, Service: subject},
 		About:   []string{subject},
 	}
 	if kind == "node" {
@@ -44,7 +45,7 @@ func (s situation) at(now time.Duration) []Notice {
 	var out []Notice
 	for _, x := range s {
 		if x.from <= now && now < x.to {
-			out = append(out, problem(x.problem))
+			out = append(out, noticeWith(x.problem))
 		}
 	}
 	return out
@@ -203,11 +204,11 @@ func TestToldAndOver(t *testing.T) {
 func TestManyProblems(t *testing.T) {
 	var found []Notice
 	for i := range 10000 {
-		found = append(found, problem(fmt.Sprintf("down %s%d", strings.Repeat("x", 400), i)))
+		found = append(found, noticeWith(fmt.Sprintf("down %s%d", strings.Repeat("x", 400), i)))
 		found[i].About[0] = fmt.Sprint(i, found[i].Subject)
 	}
 	for i := range 100 { // these take the reserve
-		found = append(found, problem(fmt.Sprintf("undecided %d%s", i, strings.Repeat("x", 400))))
+		found = append(found, noticeWith(fmt.Sprintf("undecided %d%s", i, strings.Repeat("x", 400))))
 	}
 	var m Memory
 	m = m.Look(t0, found, timing)
@@ -267,7 +268,7 @@ func TestStoredForm(t *testing.T) {
 	if err := json.Unmarshal([]byte(released), &m); err != nil || string(encode(m)) != released {
 		t.Fatalf("%v: %s", err, encode(m))
 	}
-	now, found := t0.Add(time.Hour), []Notice{problem("down b")}
+	now, found := t0.Add(time.Hour), []Notice{noticeWith("down b")}
 	m = m.Resume(now).Look(now, found, timing)
 	n := m.Next(now.Add(settling), found, timing)
 	if n == nil || len(n.Over) != 1 || len(n.New) != 1 {
@@ -282,9 +283,9 @@ func TestStoredForm(t *testing.T) {
 
 func TestBogusZoneIsToldAtOnce(t *testing.T) {
 	for _, bogus := range []bool{false, true} {
-		found := []Notice{problem("differs example.org")}
+		found := []Notice{noticeWith("differs example.org")}
 		if bogus {
-			found[0].Level, found[0].Bogus = status.LevelOutage, true
+			found[0].Level, found[0].Bogus = problem.LevelOutage, true
 		}
 		if n := (Memory{}).Look(t0, found, timing).Next(t0.Add(timing.Wait), found, timing); (n != nil) != bogus {
 			t.Errorf("bogus %v: %+v", bogus, n)
@@ -294,8 +295,8 @@ func TestBogusZoneIsToldAtOnce(t *testing.T) {
 
 // Name servers deny a zone for a moment while they load it. That is told only if it lasts.
 func TestDeniedZoneHasAMinute(t *testing.T) {
-	found := []Notice{problem("differs example.org")}
-	found[0].Level = status.LevelOutage
+	found := []Notice{noticeWith("differs example.org")}
+	found[0].Level = problem.LevelOutage
 	m := (Memory{}).Look(t0, found, timing)
 	due := t0.Add(time.Minute + timing.Wait)
 	if m.Next(due.Add(-time.Second), found, timing) != nil || m.Next(due, found, timing) == nil {
@@ -308,9 +309,9 @@ func TestWorseLevelIsTold(t *testing.T) {
 	var m Memory
 	var got []string
 	for now := time.Duration(0); now <= time.Hour; now += lookEvery {
-		at, found := t0.Add(now), []Notice{problem("degraded a")}
+		at, found := t0.Add(now), []Notice{noticeWith("degraded a")}
 		if now >= 20*time.Minute && now < 40*time.Minute {
-			found[0].Level = status.LevelOutage
+			found[0].Level = problem.LevelOutage
 		}
 		m = m.Look(at, found, timing)
 		if n := m.Next(at, found, timing); n != nil {

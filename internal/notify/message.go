@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Listed is a problem in a message.
 type Listed struct {
-	status.Problem
+	problem.Problem
 	IDs []string `json:"ids"` // as in Past
 	New bool     `json:"new"` // the receiver may not know it as it is now
 
@@ -85,12 +86,14 @@ const (
 )
 
 // phrase says what is wrong with a subject.
-func phrase(subject, kind string) string { return phraseOr(subject, status.KindOf(kind).Is, kind) }
+func phrase(subject string, kind problem.Kind) string {
+	return phraseOr(subject, problem.TraitsOf(kind).Is, kind)
+}
 
-func phraseOr(subject, words, kind string) string {
+func phraseOr(subject, words string, kind problem.Kind) string {
 	subject = strings.Join(strings.Fields(subject), " ") // a name in Open has a space also for each part that is empty
 	if words == "" {
-		return subject + ": " + kind
+		return subject + ": " + string(kind)
 	}
 	return humanize.Clause(subject, words)
 }
@@ -103,10 +106,10 @@ func (p *Listed) phrase() string {
 }
 
 func (p *Past) phrase() string {
-	if p.Kind == "node" {
+	if p.Kind == problem.KindNode {
 		return strings.TrimSuffix(p.Name, ".") // with the problem
 	}
-	return cmp.Or(p.was, phraseOr(p.Name, status.KindOf(p.Kind).Was, p.Kind))
+	return cmp.Or(p.was, phraseOr(p.Name, problem.TraitsOf(p.Kind).Was, p.Kind))
 }
 
 // compose returns the message for what Memory.Next decided. own is as in Message.
@@ -210,7 +213,7 @@ func (m *Message) away() []string {
 	var out []string
 	for _, p := range m.Open {
 		if p.away {
-			out = append(out, p.Name+" ("+p.Kind+")")
+			out = append(out, p.Name+" ("+string(p.Kind)+")")
 		}
 	}
 	return out
@@ -323,9 +326,9 @@ func (p *Listed) since(now time.Time) string {
 	switch {
 	case p.Since.IsZero():
 		return ""
-	case p.Gets == status.GetsStandby && isOfService(p.Kind): // the DNS may have followed minutes later
+	case p.Gets == problem.GetsStandby && isOfService(p.Kind): // the DNS may have followed minutes later
 		return " after a failure at " + timeAndAge(now, p.Since)
-	case status.KindOf(p.Kind).FoundLate:
+	case problem.TraitsOf(p.Kind).FoundLate:
 		return " since " + timeAndAge(now, p.Since) + " or earlier"
 	}
 	return " since " + timeAndAge(now, p.Since)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // News is what a message says: everything that has been wrong for long enough, and everything that is not known to be over. Timers only decide when a message is due.
@@ -21,20 +22,20 @@ type News struct {
 
 	due    due
 	at     time.Time
-	untold bool              // something is wrong that has not lasted long enough for a message
-	told   map[string]string // by id, the kind that the receiver knows after the message
+	untold bool                    // something is wrong that has not lasted long enough for a message
+	told   map[string]problem.Kind // by id, the kind that the receiver knows after the message
 
 	othersClear bool // for View.Own: nothing is wrong in View.All either
 }
 
 // Open is a problem that is not over.
 type Open struct {
-	ID    string    `json:"id"`
-	Name  string    `json:"name"`
-	Kind  string    `json:"kind"`
-	Since time.Time `json:"since,omitzero"`
+	ID    string       `json:"id"`
+	Name  string       `json:"name"`
+	Kind  problem.Kind `json:"kind"`
+	Since time.Time    `json:"since,omitzero"`
 
-	Level    status.Level      `json:"level,omitempty"`    // empty: not known
+	Level    problem.Level     `json:"level,omitempty"`    // empty: not known
 	Incident string            `json:"incident,omitempty"` // as in Alert
 	Labels   map[string]string `json:"labels,omitempty"`   // likewise
 
@@ -50,11 +51,11 @@ type Open struct {
 
 // Past is a problem that is over.
 type Past struct {
-	ID    string    `json:"id"`
-	Name  string    `json:"name"`
-	Kind  string    `json:"kind"`
-	Since time.Time `json:"since,omitzero"`
-	Until time.Time `json:"until"`
+	ID    string       `json:"id"`
+	Name  string       `json:"name"`
+	Kind  problem.Kind `json:"kind"`
+	Since time.Time    `json:"since,omitzero"`
+	Until time.Time    `json:"until"`
 
 	alerts []Alert           // the newest last
 	labels map[string]string // as in Alert
@@ -73,7 +74,7 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 	if d.reason == notDue {
 		return nil
 	}
-	out := &News{due: d, at: now, told: map[string]string{}, Better: true}
+	out := &News{due: d, at: now, told: map[string]problem.Kind{}, Better: true}
 	young := m.leftForLater(now, found)
 	for i := range m.Entries {
 		e := &m.Entries[i]
@@ -150,7 +151,7 @@ func (n *News) addProblems(found []Notice, young map[string]bool) {
 	isNew := func(id string) bool { return isPresent(id) && open[id].changed }
 	for i := range found {
 		p := &found[i]
-		if p.Muted || p.Kind == warmup {
+		if p.Muted || p.Kind == problem.KindWarmup {
 			continue
 		}
 		switch ids := p.IDs(); {

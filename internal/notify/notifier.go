@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -71,7 +72,7 @@ type Topic struct {
 	// nodes of the cluster, and one incident for each level.
 	Shared bool
 	// LastCommand is as status.Commands.Last. It may be nil.
-	LastCommand func(kind, about string) time.Time
+	LastCommand func(kind problem.Kind, about string) time.Time
 	// Memory returns what was stored for a receiver.
 	Memory func(receiver string) string
 	// Store stores what a receiver knows. It may take long, and is tried again after an error.
@@ -429,17 +430,17 @@ func (to *Receiver) services(v *View) map[string]bool {
 func (to *Receiver) notices(v *View, topic *Topic) []Notice {
 	services := to.services(v)
 	hearsFailoverOf := func(service string) bool {
-		return slices.Contains(to.Kinds, status.OnFailover) && (services == nil || services[service])
+		return slices.Contains(to.Kinds, problem.OnFailover) && (services == nil || services[service])
 	}
 	out := slices.Clone(topic.Problems())
 	for i := range out {
 		p := &out[i]
 		matches := services == nil || slices.ContainsFunc(p.Named(), func(s string) bool { return services[s] })
 		wanted := p.IsAmong(to.Kinds)
-		if lost := p.AsLostProtection(hearsFailoverOf); !wanted && lost != nil && slices.Contains(to.Kinds, "unready") {
+		if lost := p.AsLostProtection(hearsFailoverOf); !wanted && lost != nil && slices.Contains(to.Kinds, string(problem.KindUnready)) {
 			p.Finding, wanted = lost, true
 		}
-		p.Muted = p.Muted || topic.Muted || p.Kind != warmup && !wanted || !matches || p.isAboutReceiver(to.Name)
+		p.Muted = p.Muted || topic.Muted || p.Kind != problem.KindWarmup && !wanted || !matches || p.isAboutReceiver(to.Name)
 	}
 	return out
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // world is a node with one receiver, in virtual time.
@@ -46,7 +48,7 @@ func (w *world) view() View {
 	defer w.mu.Unlock()
 	found := slices.Clone(w.notices)
 	for _, p := range w.problems {
-		found = append(found, problem(p))
+		found = append(found, noticeWith(p))
 	}
 	stored := w.stored
 	v := View{
@@ -66,7 +68,7 @@ func (w *world) view() View {
 	}
 	v.Receivers = append(v.Receivers, w.others...)
 	command := w.command
-	v.All.LastCommand = func(string, string) time.Time { return command }
+	v.All.LastCommand = func(problem.Kind, string) time.Time { return command }
 	kept := w.kept
 	v.Unstored = &Unstored{
 		Memory:   func(string) string { return kept },
@@ -316,7 +318,7 @@ func TestMutedProblems(t *testing.T) {
 		{"panic a", Receiver{Kinds: []string{"panic"}, Match: []string{"b"}}, false},
 	} {
 		v := View{Match: func(p []string) map[string]bool { return map[string]bool{p[0]: true} }}
-		found := c.to.notices(&v, &Topic{Problems: func() []Notice { return []Notice{problem(c.is), problem("panic b")} }})
+		found := c.to.notices(&v, &Topic{Problems: func() []Notice { return []Notice{noticeWith(c.is), noticeWith("panic b")} }})
 		m := Memory{Told: t0, Entries: []Entry{{ID: "service a", Name: "a", Told: "panic"}}}.Resume(t0).Look(t0, found, timing)
 		n := m.Next(t0.Add(time.Hour), found, timing)
 		if over := n != nil && len(n.Over) > 0; over != c.over {

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -58,7 +58,7 @@ type outages struct {
 
 // subjects has the kinds of problems that each subject can have. The receiver does not want to know "degraded".
 var subjects = map[string][]string{
-	"a": {"down", "panic", "degraded", warmup}, "b": {"down"}, "c": {"down", "panic"}, "bind": {"failing"}, "fra": {"silent"}, lonely: {"outdated"},
+	"a": {"down", "panic", "degraded", "warmup"}, "b": {"down"}, "c": {"down", "panic"}, "bind": {"failing"}, "fra": {"silent"}, lonely: {"outdated"},
 }
 
 const (
@@ -88,7 +88,7 @@ func (o *outages) errorf(format string, args ...any) {
 
 // wanted returns the kind of a subject's problem if the receiver wants to know it.
 func (o *outages) wanted(subject string) string {
-	if kind := o.wrong[subject]; kind != "degraded" && kind != warmup {
+	if kind := o.wrong[subject]; kind != "degraded" && kind != "warmup" {
 		return kind
 	}
 	return ""
@@ -178,14 +178,14 @@ func (o *outages) compare() {
 	allOver := true
 	for subject := range subjects {
 		is, age := o.wanted(subject), o.now()-max(o.changed[subject], o.calm)
-		allOver = allOver && is == "" && o.wrong[subject] != warmup && age > overWithin
-		told := is != "" && age > toldWithin+status.KindOf(is).Patience
+		allOver = allOver && is == "" && o.wrong[subject] != "warmup" && age > overWithin
+		told := is != "" && age > toldWithin+problem.TraitsOf(problem.Kind(is)).Patience
 		if told && o.groups[o.groupOf(subject)] != "firing" {
 			o.errorf("%s is %s, and its group is not firing: %v", subject, is, o.groups)
 		}
 		for reader, beliefs := range o.beliefs {
 			believed := beliefs[subject]
-			if told && believed != lasts && rank(believed) < rank(is) || age > overWithin && o.wrong[subject] != warmup && believed != is && (believed != lasts || is == "") {
+			if told && believed != lasts && rank(problem.Kind(believed)) < rank(problem.Kind(is)) || age > overWithin && o.wrong[subject] != "warmup" && believed != is && (believed != lasts || is == "") {
 				o.errorf("%s is %q for %v, and the reader of %s believes %q", subject, is, age, reader, believed)
 			}
 		}
@@ -210,7 +210,7 @@ func (o *outages) view(own bool) View {
 	var found []Notice
 	for _, subject := range []string{"a", "b", "c", "bind", "fra", lonely} {
 		if kind := o.wrong[subject]; kind != "" && own == (subject == lonely) {
-			found = append(found, problem(kind+" "+subject))
+			found = append(found, noticeWith(kind+" "+subject))
 		}
 	}
 	term, stored := o.term, o.stored[own]
@@ -310,7 +310,7 @@ func (o *outages) read(m Message) {
 			for _, line := range chatLine.FindAllStringSubmatch(text, -1) {
 				kind := ""
 				for _, k := range []string{"down", "panic", "failing", "silent", "outdated"} {
-					if status.KindOf(k).Is == line[2] {
+					if problem.TraitsOf(problem.Kind(k)).Is == line[2] {
 						kind = k
 					}
 				}

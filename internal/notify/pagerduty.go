@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/settings"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -114,8 +114,8 @@ func judgePagerDuty(status int, _ []byte) (refused bool, pause time.Duration) {
 	return false, pause
 }
 
-var pagerSeverities = map[status.Level]string{
-	status.LevelOutage: "critical", status.LevelWarning: "error", status.LevelUnknown: "warning", status.LevelNote: "info",
+var pagerSeverities = map[problem.Level]string{
+	problem.LevelOutage: "critical", problem.LevelWarning: "error", problem.LevelUnknown: "warning", problem.LevelNote: "info",
 }
 
 // pagerEvents returns what has changed, the new problems first. Only a reminder repeats the others, because a trigger calls somebody again if they have
@@ -196,8 +196,8 @@ func incidentPayload(m Message, members []int, alerts []alert) *pagerPayload {
 		}
 	}
 	o, details := m.Open[worst], alerts[worst].Annotations
-	level := cmp.Or(o.Level, o.alert.Level, status.KindOf(o.Kind).Level)
-	details["level"], details["kind"] = string(level), o.Kind
+	level := cmp.Or(o.Level, o.alert.Level, problem.TraitsOf(o.Kind).Level)
+	details["level"], details["kind"] = string(level), string(o.Kind)
 	maps.Copy(details, commonLabels(ofMembers))
 	summary := details["summary"] // the title that all other receivers get
 	if len(members) > 1 {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -18,9 +19,10 @@ type pastGroup []Past
 
 // pastKey is equal for services that had the same problem in the same incident.
 type pastKey struct {
-	kind, incident string
-	harm           harm
-	back           status.Return
+	kind     problem.Kind
+	incident string
+	harm     harm
+	back     status.Return
 }
 
 func (p *Past) key() pastKey {
@@ -72,7 +74,7 @@ func (g pastGroup) phrase() string {
 	if len(g) == 1 {
 		return g[0].phrase()
 	}
-	return humanize.Clause(g.names(), status.KindOf(g[0].Kind).Was)
+	return humanize.Clause(g.names(), problem.TraitsOf(g[0].Kind).Was)
 }
 
 // longest returns the problem that has lasted longest.
@@ -114,7 +116,7 @@ func pastTitle(all []Past, nothingOpen bool) string {
 	case len(g) == 1:
 		return g.phrase() + more
 	}
-	return humanize.Clause(subject, status.KindOf(first.Kind).Was) + more
+	return humanize.Clause(subject, problem.TraitsOf(first.Kind).Was) + more
 }
 
 // returnTexts say where the clients are after a failover.
@@ -129,7 +131,7 @@ func overLines(all []Past) (out []string) {
 		if back := returnTexts[g[0].back]; back != "" {
 			line, lasted = g.names()+": "+back, "after "
 		}
-		if status.KindOf(g[0].Kind).FoundLate {
+		if problem.TraitsOf(g[0].Kind).FoundLate {
 			lasted = "seen for "
 		}
 		if p := g.longest(); !p.Since.IsZero() {
@@ -144,7 +146,7 @@ func missedLines(all []Past) (out []string) {
 	for _, g := range groupPast(all) {
 		p := g.longest()
 		opening := "For "
-		if p.Kind == "node" { // the message about a lost line is written before its connection succeeds
+		if p.Kind == problem.KindNode { // the message about a lost line is written before its connection succeeds
 			opening = "For at least "
 		}
 		out = append(out, opening+p.period()+", "+g.phrase())

@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 func TestTitleOfAnEnd(t *testing.T) {
 	past := func(name, kind, incident string, h harm) Past {
-		return Past{ID: name, Name: name, Kind: kind, harm: h, alerts: []Alert{{Incident: incident}}}
+		return Past{ID: name, Name: name, Kind: problem.Kind(kind), harm: h, alerts: []Alert{{Incident: incident}}}
 	}
 	a, b := past("a", "degraded", "host", failover), past("b", "degraded", "host", failover)
 	for _, c := range []struct {

@@ -79,7 +79,7 @@ func TestTextStaysText(t *testing.T) {
 	const markup = `*.a_b_[x](y)<b>@all&😀{{{TIME(1)}}`
 	var found []Notice
 	for i := range 60 {
-		found = append(found, problem(fmt.Sprint("down ", markup, strings.Repeat(`"`, 100), i)))
+		found = append(found, noticeWith(fmt.Sprint("down ", markup, strings.Repeat(`"`, 100), i)))
 	}
 	m := compose(t0, Memory{}.Look(t0, found, timing).Next(t0.Add(time.Hour), found, timing), found, false)
 
@@ -156,7 +156,7 @@ func TestPagerDuty(t *testing.T) {
 	for _, names := range []string{"a b c", "b c d", "a"} {
 		var found []Notice
 		for name := range strings.FieldsSeq(names) {
-			found = append(found, problem("down "+name))
+			found = append(found, noticeWith("down "+name))
 		}
 		memory, now = memory.Look(now, found, timing), now.Add(10*time.Minute)
 		for range 2 {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // renewer is a Sender whose receiver may forget what it was told, and tells nobody again if it is repeated.
@@ -14,7 +16,7 @@ type renewer interface {
 // renewal returns a message with what the receiver was told, and nothing new. found is the same as in the last Look.
 func (m Memory) renewal(now time.Time, found []Notice) Message {
 	out := Message{Version: 1, Event: EventReminder, At: now.UTC().Round(0)}
-	told := map[string]string{}
+	told := map[string]problem.Kind{}
 	for _, e := range m.Entries {
 		if kind := e.open(); kind != "" {
 			told[e.ID] = kind

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -62,5 +63,5 @@ func (e *Entry) mayBeUnnoticed(now time.Time) bool {
 // isForgottenPast reports whether the receiver knows of a past event that only the former keeper has seen, such as the
 // write of another program. That program may write again in an hour.
 func (e *Entry) isForgottenPast() bool {
-	return !e.inherited.IsZero() && status.KindOf(e.open()).InMemory
+	return !e.inherited.IsZero() && problem.TraitsOf(e.open()).InMemory
 }

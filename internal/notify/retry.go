@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // retry says when a receiver is tried again. It is zero while the receiver takes its messages.
@@ -12,8 +12,8 @@ type retry struct {
 	notBefore time.Time
 	isAsked   bool // the receiver has asked for that pause
 
-	level status.Level // of the news in the last attempt, which may still be on its way
-	since time.Time    // of the first attempt with that level
+	level problem.Level // of the news in the last attempt, which may still be on its way
+	since time.Time     // of the first attempt with that level
 }
 
 // yieldsTo reports whether some news need not wait for the last attempt, or for the pause after it. For example, an outage

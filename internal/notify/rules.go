@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // This file has the rules that decide when a message leaves, and which problems wait for a later message.
@@ -29,21 +29,21 @@ const (
 
 // due describes the news that is ready for a message.
 type due struct {
-	reason reason       // of its most important part
-	level  status.Level // the worst; empty: it has only ends and reminders
-	harm   harm         // the worst that the receiver does not know
-	higher bool         // the level is higher than all that the receiver knows, so the news waits for no earlier message
+	reason reason        // of its most important part
+	level  problem.Level // the worst; empty: it has only ends and reminders
+	harm   harm          // the worst that the receiver does not know
+	higher bool          // the level is higher than all that the receiver knows, so the news waits for no earlier message
 }
 
 // add adds a part of the news. why may be notDue.
-func (d *due) add(why reason, level status.Level) {
+func (d *due) add(why reason, level problem.Level) {
 	if why != notDue && (d.reason == notDue || isHigher(level, d.level)) {
 		d.reason, d.level = why, level
 	}
 }
 
 // isHigher compares levels. The empty level is the lowest.
-func isHigher(a, b status.Level) bool { return a.Compare(b) < 0 }
+func isHigher(a, b problem.Level) bool { return a.Compare(b) < 0 }
 
 // whatIsDue returns the news that has waited for the pause that applies to it. Without such news, its reason is notDue.
 func (m Memory) whatIsDue(now time.Time, timing Timing) due {
@@ -88,11 +88,11 @@ func (m Memory) pause(news due) time.Duration {
 }
 
 // knownLevel returns the worst level that the receiver believes to last. It is at least a note, because a note is never urgent.
-func (m Memory) knownLevel() status.Level {
-	known := status.LevelNote
+func (m Memory) knownLevel() problem.Level {
+	known := problem.LevelNote
 	for i := range m.Entries {
 		if e := &m.Entries[i]; e.Told != "" && !e.again && !e.byCommand {
-			known = known.Worse(cmp.Or(e.toldLevel, status.KindOf(e.Told).Level))
+			known = known.Worse(cmp.Or(e.toldLevel, problem.TraitsOf(e.Told).Level))
 		}
 	}
 	return known

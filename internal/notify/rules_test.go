@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // failedOver returns the problem that a service uses its standby.
 func failedOver(name string) Notice {
-	p := problem("degraded " + name)
+	p := noticeWith("degraded " + name)
 	p.FailedOver = true
 	return p
 }
@@ -41,7 +41,7 @@ func (p play) run() string {
 		}
 		m = m.Look(at, found, timing)
 		if p.commandAt > 0 && now >= p.commandAt {
-			m = m.NoteCommands(func(string, string) time.Time { return t0.Add(p.commandAt) })
+			m = m.NoteCommands(func(problem.Kind, string) time.Time { return t0.Add(p.commandAt) })
 		}
 		if n := m.Next(at, found, timing); n != nil && now >= p.deafUntil {
 			if m, _ = m.Before(n); now >= p.failsFrom && now < p.failsUntil {
@@ -203,8 +203,8 @@ func TestHiddenOutageIsNotCalledOver(t *testing.T) {
 }
 
 func TestNewLeaderRepeatsOnlyWhatIsWorse(t *testing.T) {
-	alone := Memory{Entries: []Entry{{ID: "service a", Told: "degraded", toldLevel: status.LevelWarning, toldUrgent: true}}}
-	found := []Notice{failedOver("a"), problem("down a"), failedOver("b"), problem("held a")}
+	alone := Memory{Entries: []Entry{{ID: "service a", Told: "degraded", toldLevel: problem.LevelWarning, toldUrgent: true}}}
+	found := []Notice{failedOver("a"), noticeWith("down a"), failedOver("b"), noticeWith("held a")}
 	alone.muteToldAlone(found)
 	for i, want := range []bool{true, false, false, false} {
 		if found[i].Muted != want {
@@ -281,8 +281,8 @@ func TestEndOfOwnProblemsIsAllClearOnlyIfLeaderHasNone(t *testing.T) {
 	}{
 		"no leader":           {nil, false},
 		"nothing is wrong":    {leader(Memory{}), true},
-		"an unwanted problem": {leader(Memory{}, problem("degraded a")), true},
-		"an untold problem":   {leader(Memory{}, problem("down a")), false},
+		"an unwanted problem": {leader(Memory{}, noticeWith("degraded a")), true},
+		"an untold problem":   {leader(Memory{}, noticeWith("down a")), false},
 		"an open problem":     {leader(toldDown), false},
 	} {
 		got := New(nil, nil).leaderHasNothingToTell(&View{Leader: c.leader}, Receiver{Kinds: []string{"down"}}, &receiver{})

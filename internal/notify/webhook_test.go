@@ -20,7 +20,7 @@ import (
 
 // sample returns a message with everything in it.
 func sample() Message {
-	found := []Notice{problem("down *.example.org"), problem("failing bind <!channel> `x`")}
+	found := []Notice{noticeWith("down *.example.org"), noticeWith("failing bind <!channel> `x`")}
 	m := Memory{}.Look(t0, found, timing)
 	m.Entries = append(m.Entries, Entry{ID: "service old", Name: "old", Told: "down", Since: t0, Changed: t0})
 	now := t0.Add(2 * time.Hour)
@@ -92,7 +92,7 @@ func TestLongTextInChat(t *testing.T) {
 		var found []Notice
 		var m Memory
 		for i := range 60 {
-			p := problem("down " + fmt.Sprintf(name, i))
+			p := noticeWith("down " + fmt.Sprintf(name, i))
 			p.Text = strings.Repeat("It is so. ", 100)
 			found = append(found, p)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -330,7 +331,7 @@ func impactOnClients(reply *api.OverrideReply, lead tense) impact {
 	out.warn(reply.Warnings())
 	for _, x := range reply.Answers {
 		out.answers = append(out.answers, answerOf(x.Service, x.Answered()))
-		out.hasFailure = out.hasFailure || x.Served.Gets.Compare(status.GetsUnknown) < 0
+		out.hasFailure = out.hasFailure || x.Served.Gets.Compare(problem.GetsUnknown) < 0
 	}
 	return out
 }

@@ -47,7 +47,7 @@ func (r *balancingRow) changeable(reader string) (found *rota.Override) {
 	for i := range r.Overrides {
 		o := &r.Overrides[i]
 		isBetter := found == nil || o.Author == reader && found.Author != reader
-		if o.Author != rota.FailoverAuthor && isBetter {
+		if o.Kind != rota.OverrideForFailover && isBetter {
 			found = o
 		}
 	}

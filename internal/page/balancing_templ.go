@@ -559,7 +559,7 @@ func endpointDetails(f *frame, r balancingRow) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if o.Author == rota.FailoverAuthor {
+			if o.Kind == rota.OverrideForFailover {
 				templ_7745c5c3_Err = sentence("failover, “"+o.Reason+"”, set ").Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -121,7 +122,7 @@ func freezeTexts(x *status.FreezeView) (out []string) {
 }
 
 // heading is the worst problem with anything else than the endpoints of a service.
-func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading {
+func (p *cluster) heading(found []problem.Problem, v *status.VantageList) heading {
 	h := heading{Look: lookUp, Title: "The DNS is in sync"}
 	if slices.ContainsFunc(p.Zones, func(z zoneRow) bool { return z.Look.Class != lookUp.Class }) && !p.Standby {
 		h = heading{Look: lookUnknown, Title: "Not all zones are in sync"}
@@ -133,16 +134,16 @@ func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading
 		}
 	}
 	for _, x := range found {
-		if !slices.Contains([]string{"panic", "down", "dead", "degraded", "warmup", "unexpected", "failback", "aborted", "unrouted", "removed"}, x.Kind) {
-			h = newHeading(x.Headline())
-			if x.Kind != "failing" && (x.Kind != "held" || x.Publisher == "") { // else a section of the page has the details
+		if !slices.Contains(kindsOfServices, x.Kind) {
+			h = newHeading(status.HeadlineOf(&x))
+			if x.Kind != problem.KindFailing && (x.Kind != problem.KindHeld || x.Publisher == "") { // else a section of the page has the details
 				h.Text = x.Subject + ": " + x.Text
 			}
 			break
 		}
 	}
-	if i := slices.IndexFunc(found, func(x status.Problem) bool { return x.Kind == "dead" }); i >= 0 { // what keeps it there is on this page
-		dead := newHeading(found[i].Headline())
+	if i := slices.IndexFunc(found, func(x problem.Problem) bool { return x.Kind == problem.KindDead }); i >= 0 { // what keeps it there is on this page
+		dead := newHeading(status.HeadlineOf(&found[i]))
 		h.Look, h.Tone, h.Title = dead.Look, dead.Tone, dead.Title
 	}
 	fine := 0
@@ -168,21 +169,21 @@ func (p *cluster) addZones(list []status.PublisherStatus, readsDNS func(publishe
 		for _, z := range x.Zones {
 			row := zoneRow{Zone: z.Zone.Short(), Publisher: x.Publisher, Written: z.Written, Text: z.Error}
 			switch z.State {
-			case "in-step":
+			case status.ZoneInStep:
 				row.Look = lookUp.as("in sync")
-			case "pending", "unread":
+			case status.ZonePending, status.ZoneUnread:
 				row.Look = lookUnknown.as("waiting")
-			case "standby":
+			case status.ZoneStandby:
 				p.addStandby(row)
 				continue
-			case "held":
+			case status.ZoneHeld:
 				row.Look = lookHeld
-			case "failing":
+			case status.ZoneFailing:
 				row.Look = lookFailing
 			default: // frozen, dry-run, released: a person wants it
-				row.Look = lookHeld.as(z.State)
+				row.Look = lookHeld.as(string(z.State))
 			}
-			if z.State == "failing" && z.Failures > 1 {
+			if z.State == status.ZoneFailing && z.Failures > 1 {
 				row.Text += fmt.Sprintf(" (%d times in a row)", z.Failures)
 			}
 			p.Zones = append(p.Zones, row)
@@ -237,10 +238,10 @@ func (p *cluster) addVantages(list *status.VantageList) {
 			Look: lookUp.as("heard"), Name: v.Vantage, Heard: v.Report, Up: strconv.Itoa(v.Up), Down: strconv.Itoa(v.Down), Unknown: strconv.Itoa(v.Unknown), Alone: strconv.Itoa(v.Against),
 		}
 		switch v.State {
-		case "voting":
-		case "abstaining":
+		case status.VantageVoting:
+		case status.VantageAbstaining:
 			row.Look, row.Note = lookUnknown.as("abstains"), v.Reason
-		case "unknown":
+		case status.VantageUnknown:
 			row.Look, row.Note = lookUnknown, v.Reason
 			row.Up, row.Down, row.Unknown = "–", "–", "–"
 		default:
@@ -353,4 +354,10 @@ func (s *Site) release(r *http.Request) (impact, error) {
 // isNamedBy reports whether a request comes from the form of this row.
 func (h heldRow) isNamedBy(r *http.Request) bool {
 	return h.Publisher == r.PostFormValue("publisher") && h.Zone == r.PostFormValue("zone")
+}
+
+// kindsOfServices are the problems that the heading of the cluster's page leaves to the pages of the services.
+var kindsOfServices = []problem.Kind{
+	problem.KindPanic, problem.KindDown, problem.KindDead, problem.KindDegraded, problem.KindWarmup,
+	problem.KindUnexpected, problem.KindFailback, problem.KindAborted, problem.KindUnrouted, problem.KindRemoved,
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -99,9 +99,9 @@ func (p *events) add(list []explain.Record, words []eventWord, before uint64) {
 		if before > 0 && x.Event.Index >= before || x.Event.Kind == state.EventTick && len(x.Transitions) == 0 {
 			continue
 		}
-		row := eventRow{x.Event.At, strconv.FormatUint(x.Event.Index, 10), string(x.Event.Kind), status.ActorText(x.Event.Actor), status.EventSentence(x)}
+		row := eventRow{x.Event.At, strconv.FormatUint(x.Event.Index, 10), string(x.Event.Kind), eventtext.Actor(x.Event.Actor), eventtext.Sentence(x)}
 		// People, kinds and reasons are only words. The line for scripts has the checks, which the sentence leaves out.
-		said := row.Kind + " " + row.By + " " + row.Text + " " + text.Clean(status.EventText(x))
+		said := row.Kind + " " + row.By + " " + row.Text + " " + text.Clean(eventtext.Summary(x))
 		if !allWords(words, func(w eventWord) bool { return w.isInText(said) || w.findsEvent(x) || w.matchesEvent(x) }) {
 			continue
 		}

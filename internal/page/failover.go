@@ -36,7 +36,7 @@ func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
 		return slices.ContainsFunc(out.ByHand, func(o rota.Override) bool { return o.Match == match })
 	}
 	for _, o := range overrides {
-		if o.Author != rota.FailoverAuthor || o.Endpoint.Service.Short() != x.Service {
+		if o.Kind != rota.OverrideForFailover || o.Endpoint.Service.Short() != x.Service {
 			continue
 		}
 		if o.Match = cmp.Or(o.Match, x.Service); !begun(o.Match) {
@@ -154,7 +154,7 @@ func (s *Site) previewEndOfFailover(r *http.Request) (*outcome, error) {
 	}
 	out := &outcome{
 		Title: "End the failover from " + failoverSubject(match), Button: "End the failover",
-		Command: status.EndCommand(&rota.Override{Author: rota.FailoverAuthor, Match: match}), Fields: []field{{"do", "end-failover"}, {"match", match}},
+		Command: status.EndCommand(&rota.Override{Kind: rota.OverrideForFailover, Match: match}), Fields: []field{{"do", "end-failover"}, {"match", match}},
 	}
 	out.impact, out.whatIf = s.impactOfEnding(reply, "This ends ", answersThen), &api.WhatIfRequest{EndFailover: match}
 	out.Text += heldAtStandbyText(reply.Answers)

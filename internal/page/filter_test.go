@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -170,7 +171,7 @@ func TestHealthFilterFollowsWhatClientsGet(t *testing.T) {
 			}
 		})
 	}
-	unresolvable := &status.ServiceView{Status: "up", Served: status.Served{Gets: status.GetsNothing}}
+	unresolvable := &status.ServiceView{Status: "up", Served: status.Served{Gets: problem.GetsNothing}}
 	if got := healthOf(unresolvable); !slices.Equal(got, []string{healthDown, healthBad}) {
 		t.Errorf("a healthy service in a zone that does not resolve has the states %q", got)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // source applies events at once, as a single node does.
@@ -205,7 +206,7 @@ func formWith(t *testing.T, page, button string) url.Values {
 func summaryOf(kinds ...string) *status.Summary {
 	s := &status.Summary{}
 	for _, kind := range kinds {
-		s.Problems = append(s.Problems, status.Problem{Kind: kind, Level: status.KindOf(kind).Level})
+		s.Problems = append(s.Problems, problem.Problem{Kind: problem.Kind(kind), Level: problem.TraitsOf(problem.Kind(kind)).Level})
 	}
 	s.Level = status.WorstLevel(nil, s.Problems)
 	return s

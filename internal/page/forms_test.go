@@ -80,6 +80,7 @@ func (d *desk) override(author string, action rota.Action, address, reason strin
 	d.commit(state.Event{Kind: state.EventOverride, Author: author, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: deskService, Address: netip.MustParseAddr(address)},
 		Action:   action, Author: author, Reason: reason, Set: start.Add(time.Minute), Expires: start.Add(time.Hour),
+		Kind: rota.OverrideKindOf(author),
 	}}})
 }
 

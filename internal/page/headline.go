@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -34,11 +35,11 @@ const (
 func newHeading(x status.Headline) heading {
 	h := heading{Look: lookUp, Title: x.Title, Text: x.Text, Named: x.Named}
 	switch {
-	case x.Level == status.LevelOutage:
+	case x.Level == problem.LevelOutage:
 		h.Look, h.Tone = lookDown, toneAlarm
-	case x.Level == status.LevelWarning:
+	case x.Level == problem.LevelWarning:
 		h.Look, h.Tone = lookPart, toneWarn
-	case x.Level == status.LevelUnknown, x.Mood == status.MoodTrouble:
+	case x.Level == problem.LevelUnknown, x.Mood == status.MoodTrouble:
 		h.Look, h.Tone = lookUnknown, toneUnsure
 	case x.Mood == status.MoodPlanned:
 		h.Look = lookDraining
@@ -81,7 +82,7 @@ func failedOverText(services []status.ServiceView) string {
 // totals counts the services and the endpoints by their state.
 func totals(s *status.Summary) []sum {
 	old := ""
-	if slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.StopsVerdicts() && !p.Alone }) {
+	if slices.ContainsFunc(s.Problems, func(p problem.Problem) bool { return p.StopsVerdicts() && !p.Alone }) {
 		old = ", last known"
 	}
 	services, endpoints := status.Totals(s.Services)

@@ -1,11 +1,11 @@
 package page
 
 import (
-	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -33,7 +33,7 @@ func TestHeadline(t *testing.T) {
 		s := summaryOf(strings.Fields(c.kinds)...)
 		s.Impacts, s.HostsDown = map[string]status.Impact{"a": c.a, "b": c.b}, []string{"192.0.2.1"}
 		for _, name := range []string{"a", "b"} {
-			s.Services = append(s.Services, status.ServiceView{Service: name, Level: s.Level, Blocked: c.blocked, Publish: []string{"bind"}})
+			s.Services = append(s.Services, status.ServiceView{Service: name, Level: s.Level, Blocked: status.ZoneState(c.blocked), Publish: []string{"bind"}})
 		}
 		if h := summaryHeading(s); h.Tone != c.tone || strings.TrimSuffix(h.Title+" / "+h.Text, " / ") != c.want {
 			t.Errorf("%+v, want %q %q", h, c.tone, c.want)
@@ -43,8 +43,8 @@ func TestHeadline(t *testing.T) {
 
 // A new kind of problem must not leave the headline calm.
 func TestHeadlineKnowsAllKinds(t *testing.T) {
-	field, _ := reflect.TypeFor[status.Problem]().FieldByName("Kind")
-	for kind := range strings.SplitSeq(field.Tag.Get("enum"), ",") {
+	kinds, _ := problem.Kind("").Enum()
+	for _, kind := range kinds {
 		s := summaryOf(kind)
 		s.Services, s.Impacts = []status.ServiceView{{Service: "a", Publish: []string{"bind"}}}, map[string]status.Impact{"a": status.ImpactNone}
 		h := summaryHeading(s)
@@ -56,9 +56,9 @@ func TestHeadlineKnowsAllKinds(t *testing.T) {
 
 func TestNotesLeaveThePageCalm(t *testing.T) {
 	for _, kind := range []string{"held", "node", "undecided", "failing"} {
-		note := status.Problem{Kind: kind, Level: status.LevelNote}
+		note := problem.Problem{Kind: problem.Kind(kind), Level: problem.LevelNote}
 		s := &status.Summary{
-			Level: status.LevelNote, Problems: []status.Problem{note}, Incidents: []status.Incident{{Effects: []status.Problem{note}}},
+			Level: problem.LevelNote, Problems: []problem.Problem{note}, Incidents: []status.Incident{{Effects: []problem.Problem{note}}},
 			Services: []status.ServiceView{{Service: "a", Publish: []string{"bind"}}}, Impacts: map[string]status.Impact{"a": status.ImpactNone},
 		}
 		if h, list := summaryHeading(s), newProblemList(s); h.Title != "a works" || h.Tone != toneCalm || list.heading() != "Notes" {

@@ -448,7 +448,7 @@ func (d *dependent) othersText() string {
 
 // orderText describes the order that an override belongs to.
 func orderText(o rota.Override) string {
-	if o.Author == rota.FailoverAuthor { // its reason names the person
+	if o.Kind == rota.OverrideForFailover { // its reason names the person
 		return "failover from " + failoverSubject(cmp.Or(o.Match, o.Endpoint.Service.Short())) + humanize.InBrackets(o.Reason)
 	}
 	what := cmp.Or(strings.TrimPrefix(o.Match, "*/"), o.Endpoint.String())

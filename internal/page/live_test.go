@@ -21,7 +21,7 @@ func TestLiveFollowsNameServers(t *testing.T) {
 	for _, state := range []string{"in-step", "behind"} {
 		_, h := siteWith(t, 1, func(o *api.Options) {
 			o.Proof = func() status.Proof {
-				return status.Proof{Zones: []witness.ProofZone{{Publisher: "bind", Zone: "example.org", Servers: []witness.ProofServer{{Server: "ns1", State: state}}}}}
+				return status.Proof{Zones: []witness.ProofZone{{Publisher: "bind", Zone: "example.org", Servers: []witness.ProofServer{{Server: "ns1", State: witness.ServerState(state)}}}}}
 			}
 		})
 		m := seen.FindStringSubmatch(ask(h, http.MethodGet, "/", nil).Body.String())

@@ -16,8 +16,10 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -132,7 +134,7 @@ func (s *Site) addServices(ctx context.Context, p *overview, summary *status.Sum
 func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 	r := serviceRow{Look: rowLook(x), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
 	switch {
-	case impact == status.ImpactUnknown && x.Status != "warmup":
+	case impact == status.ImpactUnknown && x.Status != selection.ServiceWarmup:
 		r.Note = lookUnknown.as("not confirmed")
 	case impact == status.ImpactNotInSync:
 		r.Note = lookHeld.as("not in sync")
@@ -143,11 +145,11 @@ func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 	case x.Draining > 0:
 		r.Note = lookDraining
 	}
-	if x.Level != status.LevelOutage {
+	if x.Level != problem.LevelOutage {
 		r.Note = r.Note.harmless()
 	}
 	clients := x.Clients
-	if len(clients) == 0 && (x.Blocked == "" || x.Blocked == "standby") {
+	if len(clients) == 0 && (x.Blocked == "" || x.Blocked == status.ZoneStandby) {
 		clients = x.Answered()
 	}
 	if len(clients) > 0 {
@@ -179,7 +181,7 @@ func newInSync(x *status.ServiceView, hasServerProblem bool) inSync {
 		return inSync{"no DNS", "No publisher writes this name."}
 	case x.Agreeing < x.Servers:
 		return inSync{of(x.Agreeing, x.Servers), agreeing}
-	case x.Blocked == "standby", x.Blocked == "unread":
+	case x.Blocked == status.ZoneStandby, x.Blocked == status.ZoneUnread:
 		return inSync{"unknown", x.Obstacle}
 	case x.Blocked != "":
 		return inSync{"no", x.Obstacle}
@@ -192,11 +194,11 @@ func newInSync(x *status.ServiceView, hasServerProblem bool) inSync {
 }
 
 // nameServerProblems returns a function that reports whether a fault of a name server affects a service.
-func nameServerProblems(all []status.Problem) func(*status.ServiceView) bool {
+func nameServerProblems(all []problem.Problem) func(*status.ServiceView) bool {
 	var affects []func(*status.ServiceView) bool
 	for i := range all {
-		if all[i].Kind == "differs" {
-			affects = append(affects, all[i].Affects())
+		if all[i].Kind == problem.KindDiffers {
+			affects = append(affects, status.Affects(&all[i]))
 		}
 	}
 	return func(x *status.ServiceView) bool {
@@ -219,8 +221,8 @@ func (s *Site) filtered(ctx context.Context, query string, summary *status.Summa
 		return nil, err
 	}
 	type rank struct {
-		level    status.Level
-		gets     status.Gets
+		level    problem.Level
+		gets     problem.Gets
 		impact   status.Impact
 		severity int
 	}
@@ -336,7 +338,7 @@ func healthOf(x *status.ServiceView) []string {
 		word = healthDisabled
 	}
 	out := []string{word}
-	if x.Status == healthPanic {
+	if x.Status == selection.ServicePanic {
 		out = append(out, healthPanic)
 	}
 	if word != healthUp && word != healthDisabled || levelLook(x.Level) != lookUp {
@@ -345,9 +347,9 @@ func healthOf(x *status.ServiceView) []string {
 	return out
 }
 
-var healthOfClients = map[status.Gets]string{
-	status.GetsPlanned: healthUp, status.GetsUnknown: healthWarmup, status.GetsFewer: healthDegraded,
-	status.GetsStandby: healthDegraded, status.GetsSomeDead: healthDown, status.GetsNothing: healthDown,
+var healthOfClients = map[problem.Gets]string{
+	problem.GetsPlanned: healthUp, problem.GetsUnknown: healthWarmup, problem.GetsFewer: healthDegraded,
+	problem.GetsStandby: healthDegraded, problem.GetsSomeDead: healthDown, problem.GetsNothing: healthDown,
 }
 
 // findsService searches the name, the zone and the endpoints of a service. It also searches the answer,

@@ -7,24 +7,26 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 func TestRowHasTheColorOfItsLevel(t *testing.T) {
 	for _, c := range []struct {
 		status string
-		gets   status.Gets
-		level  status.Level
+		gets   problem.Gets
+		level  problem.Level
 		want   look
 	}{
-		{"up", status.GetsNothing, status.LevelOutage, lookDown},                // as with a wrong DS record
-		{"up", status.GetsPlanned, status.LevelWarning, lookPart.as("up")},      // a publisher fails
-		{"degraded", status.GetsPlanned, status.LevelOK, lookDraining.as("up")}, // a person has drained an endpoint
-		{"degraded", status.GetsStandby, status.LevelWarning, lookPart.as("failed over")},
-		{"panic", status.GetsSomeDead, status.LevelOutage, lookDown.as("outage")},
+		{"up", problem.GetsNothing, problem.LevelOutage, lookDown},                // as with a wrong DS record
+		{"up", problem.GetsPlanned, problem.LevelWarning, lookPart.as("up")},      // a publisher fails
+		{"degraded", problem.GetsPlanned, problem.LevelOK, lookDraining.as("up")}, // a person has drained an endpoint
+		{"degraded", problem.GetsStandby, problem.LevelWarning, lookPart.as("failed over")},
+		{"panic", problem.GetsSomeDead, problem.LevelOutage, lookDown.as("outage")},
 	} {
-		x := &status.ServiceView{Status: c.status, Served: status.Served{Gets: c.gets, Read: true}, Level: c.level, Held: 1}
+		x := &status.ServiceView{Status: selection.ServiceState(c.status), Served: status.Served{Gets: c.gets, Read: true}, Level: c.level, Held: 1}
 		row := newServiceRow(x, status.ImpactDown)
 		if row.Look != c.want {
 			t.Errorf("%s with the level %s looks like %v, want %v", c.status, c.level, row.Look, c.want)
@@ -33,8 +35,8 @@ func TestRowHasTheColorOfItsLevel(t *testing.T) {
 }
 
 func TestInSyncIsNeverBlank(t *testing.T) {
-	stuck := status.Problem{Kind: "differs", Scope: status.ScopeZones, Zones: []string{"example.net"}}
-	hasServerProblem := nameServerProblems([]status.Problem{stuck})
+	stuck := problem.Problem{Kind: "differs", Scope: problem.ScopeZones, Zones: []string{"example.net"}}
+	hasServerProblem := nameServerProblems([]problem.Problem{stuck})
 	for _, c := range []struct {
 		x    status.ServiceView
 		want string

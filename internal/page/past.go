@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -61,7 +62,7 @@ func (s *Site) past(r *http.Request, d *status.ServiceDetail, in period, strips 
 	switch {
 	case len(d.Service.Publish) == 0:
 		p.Note = "This service is not published in any DNS."
-	case d.Service.Blocked == "standby":
+	case d.Service.Blocked == status.ZoneStandby:
 		p.Note = "Only the leader reads the DNS, so this node shows the answers that rota has chosen."
 	}
 	return p
@@ -193,9 +194,9 @@ func newMoments(service rota.Name, incidents []incident.Incident, records []expl
 // personOf returns who gave an order. All failovers have the same author, so their actor tells more.
 func personOf(e *state.Event) string {
 	if e.Author != "" && e.Author != rota.FailoverAuthor && e.Kind == state.EventOverride {
-		return status.ActorText(e.Author)
+		return eventtext.Actor(e.Author)
 	}
-	return status.PersonText(strings.TrimPrefix(cmp.Or(e.Actor, "rota"), "token:"))
+	return eventtext.Person(strings.TrimPrefix(cmp.Or(e.Actor, "rota"), "token:"))
 }
 
 // actionText names what a person has done to a service with an event. It is empty for other events.
@@ -219,7 +220,7 @@ func actionText(service rota.Name, r *explain.Record) string {
 		})
 	}
 	switch {
-	case e.Kind == state.EventOverride && addresses != nil && e.Overrides[0].Author == rota.FailoverAuthor:
+	case e.Kind == state.EventOverride && addresses != nil && e.Overrides[0].Kind == rota.OverrideForFailover:
 		return "failover from " + named
 	case e.Kind == state.EventOverride && addresses != nil:
 		return string(e.Overrides[0].Action) + " of " + named

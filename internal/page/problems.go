@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -20,7 +21,7 @@ type problemRow struct {
 }
 
 type effectRow struct {
-	status.Problem
+	problem.Problem
 	Look           look
 	Names          []string // of the first services, which stand for the subject
 	More           string
@@ -56,16 +57,16 @@ func newProblemList(s *status.Summary) problemList {
 // heading does not call it wrong if the list has only notes.
 func (l problemList) heading() string {
 	for _, row := range l.Rows {
-		if slices.ContainsFunc(row.Effects, func(e effectRow) bool { return e.Level != status.LevelNote }) {
+		if slices.ContainsFunc(row.Effects, func(e effectRow) bool { return e.Level != problem.LevelNote }) {
 			return "What is wrong"
 		}
 	}
 	return "Notes"
 }
 
-func newEffectRow(e status.Problem, hasCause bool) effectRow {
+func newEffectRow(e problem.Problem, hasCause bool) effectRow {
 	r := effectRow{Problem: e, Look: levelLook(e.Level).as(e.Label())}
-	if e.Level == status.LevelNote { // no problem is green
+	if e.Level == problem.LevelNote { // no problem is green
 		r.Look = lookUnknown.as(e.Label())
 	}
 	services := e.Named()
@@ -76,7 +77,7 @@ func newEffectRow(e status.Problem, hasCause bool) effectRow {
 		}
 	}
 	switch {
-	case e.Kind == "held" && e.Publisher != "": // also of a single service, whose page cannot release it
+	case e.Kind == problem.KindHeld && e.Publisher != "": // also of a single service, whose page cannot release it
 		r.Link, r.LinkText = "/cluster#held", "Check and release"
 	case len(r.Names) > 0:
 	case len(services) > 0:
@@ -89,7 +90,7 @@ func newEffectRow(e status.Problem, hasCause bool) effectRow {
 	return r
 }
 
-func isWaitingFailback(p status.Problem) bool { return p.Kind == "failback" }
+func isWaitingFailback(p problem.Problem) bool { return p.Kind == problem.KindFailback }
 
 // withoutOwnSections returns the summary of a service without the problems that have their own section on its page.
 func withoutOwnSections(s *status.Summary) *status.Summary {

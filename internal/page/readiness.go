@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -36,9 +38,9 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 	}
 	for _, l := range s.Lines() {
 		switch l.Level {
-		case status.LevelUnknown:
+		case problem.LevelUnknown:
 			out.Untried = append(out.Untried, l)
-		case status.LevelWarning:
+		case problem.LevelWarning:
 			out.Failures = append(out.Failures, readinessRow{lookPart.as(l.Label), l.Text})
 		default:
 			out.Failures = append(out.Failures, readinessRow{lookUnknown.as(l.Label), l.Text})
@@ -66,17 +68,17 @@ func overviewReadiness(r status.FailoverReport, s *status.Summary) readinessPart
 }
 
 // untoldReasons returns the first reasons why names are not ready, apart from those that the page tells already.
-func untoldReasons(r status.FailoverReport, told []status.Problem) (out []effectRow) {
+func untoldReasons(r status.FailoverReport, told []problem.Problem) (out []effectRow) {
 	const most = 3
 	for _, e := range r.Entries {
 		if !e.Counts() || len(out) == most {
 			continue
 		}
-		tells := func(p status.Problem) bool { return p.Judged != nil && *p.Judged == e.Finding }
+		tells := func(p problem.Problem) bool { return p.Judged != nil && *p.Judged == e.Finding }
 		if slices.ContainsFunc(told, tells) {
 			continue
 		}
-		row := effectRow{Look: lookPart.as("not ready"), Names: status.ShortNames(e.Names[:min(len(e.Names), namesInRow)])}
+		row := effectRow{Look: lookPart.as("not ready"), Names: rota.ShortNames(e.Names[:min(len(e.Names), namesInRow)])}
 		row.Text = "Reason: " + text.Clean(strings.TrimSuffix(e.Evidence, ".")) + "."
 		if len(row.Names) == 0 {
 			row.Subject = humanize.Count(e.Count, "name")

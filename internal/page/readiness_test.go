@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -73,7 +74,7 @@ func TestFailoverBetweenTwoServersIsOneEntry(t *testing.T) {
 
 func TestNodeAloneHasNoSecondEntryForReadiness(t *testing.T) {
 	unknown := status.FailoverReport{Report: readiness.Report{Unknown: 2}}
-	if p := overviewReadiness(unknown, &status.Summary{Problems: []status.Problem{{Kind: "undecided", Alone: true}}}); p.Heading != "" {
+	if p := overviewReadiness(unknown, &status.Summary{Problems: []problem.Problem{{Kind: "undecided", Alone: true}}}); p.Heading != "" {
 		t.Error(p.Heading)
 	}
 }

@@ -16,7 +16,9 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // service is the page of one service.
@@ -312,7 +314,7 @@ func (d *serviceData) chain(p *service) []link {
 	case x.PanicFor != "":
 		answer.Look, answer.Text = lookPanic.as("panic"), "Checks are ignored for "+x.PanicFor+"."
 		verdict.Cut = true
-	case (x.ModeA.Panic() || x.ModeAAAA.Panic()) && x.Served.Gets == status.GetsFewer:
+	case (x.ModeA.Panic() || x.ModeAAAA.Panic()) && x.Served.Gets == problem.GetsFewer:
 		answer.Look, answer.Text = lookPanic.as("panic"), "Too few endpoints are up. The answer contains "+humanize.Few(x.Answered(), ", ")+"."
 	case x.ModeA.Panic() || x.ModeAAAA.Panic():
 		answer.Look, answer.Text = lookPanic.as("panic"), "Checks are ignored. The answer contains "+humanize.Few(x.Answered(), ", ")+"."
@@ -331,7 +333,7 @@ func (d *serviceData) chain(p *service) []link {
 		servers.Look, servers.Text = lookFailing.as(of(x.Servers-x.Agreeing, x.Servers)+" not in sync"), "Some name servers give a different answer."
 		answer.Cut = true
 	}
-	if x.Level != status.LevelOutage {
+	if x.Level != problem.LevelOutage {
 		for _, l := range []*link{&checks, &verdict, &answer, &servers} {
 			l.Look = l.Look.harmless()
 		}
@@ -438,17 +440,17 @@ func (d *serviceData) servers() []serverRow {
 				r.Publisher = "rota itself"
 			}
 			switch server.State {
-			case "in-step":
+			case witness.ServerInStep:
 				if x.Servers == 0 { // the state only compares the serial numbers of the zone
 					r.Look, r.Text = lookNotAsked, "it serves the zone, but this node has not yet queried it for this name"
 				} else if x.Agreeing == 0 {
 					r.Look, r.Text = lookUnknown.as("not confirmed"), "it has not yet been seen to give the new answer"
 				}
-			case "behind":
+			case witness.ServerBehind:
 				r.Look, r.Text = lookFailing.as("not in sync"), "older records than the others"
-			case "lame":
+			case witness.ServerLame:
 				r.Look, r.Text = lookFailing.as("refuses"), "it does not answer for "+z.Zone
-			case "silent":
+			case witness.ServerSilent:
 				r.Look, r.Text = lookUnknown.as("silent"), "nothing"
 			default:
 				r.Look, r.Text = lookUnknown.as("not asked"), "rota will query this server after the next change"

@@ -101,7 +101,7 @@ func TestClusterPageOfFollower(t *testing.T) {
 	for state, want := range map[string]bool{"in-step": true, "standby": false} {
 		_, h := siteWith(t, 1, func(o *api.Options) {
 			o.Publishers = func() []status.PublisherStatus {
-				return []status.PublisherStatus{{Publisher: "bind", Zones: []status.PublishedZone{{Zone: "example.org.", State: state}}}}
+				return []status.PublisherStatus{{Publisher: "bind", Zones: []status.PublishedZone{{Zone: "example.org.", State: status.ZoneState(state)}}}}
 			}
 		})
 		body := ask(h, http.MethodGet, "/cluster", nil).Body.String()

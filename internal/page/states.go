@@ -4,7 +4,9 @@ import (
 	"fmt"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // look is how a state is shown: by a word, a shape and a color, so that none of the three is needed to understand it.
@@ -44,7 +46,7 @@ func (l look) harmless() look {
 func rowLook(s *status.ServiceView) look {
 	l := levelLook(s.Level)
 	switch {
-	case l == lookUp && s.Status == "disabled":
+	case l == lookUp && s.Status == selection.ServiceDisabled:
 		l = lookUnknown
 	case l == lookUp && s.Held+s.Draining > 0: // nothing has failed
 		l = lookDraining
@@ -56,10 +58,10 @@ func rowLook(s *status.ServiceView) look {
 // level, the badge shows the level.
 func badgeLook(s *status.ServiceView) look {
 	l := levelLook(s.Level)
-	if l != lookUp && (s.Served.Gets == status.GetsPlanned || s.Status == "disabled") {
+	if l != lookUp && (s.Served.Gets == problem.GetsPlanned || s.Status == selection.ServiceDisabled) {
 		return l
 	}
-	if l == lookUp && s.Status == "disabled" {
+	if l == lookUp && s.Status == selection.ServiceDisabled {
 		l = lookUnknown
 	}
 	return l.as(s.Label())
@@ -79,13 +81,13 @@ func healthLook(s rota.Status) look {
 }
 
 // levelLook returns the look of a level.
-func levelLook(l status.Level) look {
+func levelLook(l problem.Level) look {
 	switch l {
-	case status.LevelOutage:
+	case problem.LevelOutage:
 		return lookDown.as(string(l))
-	case status.LevelWarning:
+	case problem.LevelWarning:
 		return lookPart.as(string(l))
-	case status.LevelUnknown:
+	case problem.LevelUnknown:
 		return lookUnknown
 	}
 	return lookUp

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Window is a planned absence of endpoints. While it runs, the leader keeps an override of PlannedAuthor for each of them.
+// Window is a planned absence of endpoints. While it runs, the leader keeps an OverrideForWindow for each of them.
 type Window struct {
 	Match  []string      `json:"match"` // patterns as in Matcher.Match; an endpoint has to match all
 	From   time.Time     `json:"from"`
@@ -24,9 +24,6 @@ type Shift struct {
 	Run     int `json:"run"` // the first one that it moves; run 0 begins at Window.From
 	Seconds int `json:"seconds"`
 }
-
-// PlannedAuthor is the author of the overrides that planned maintenance sets. People cannot have this name.
-const PlannedAuthor = "planned-maintenance"
 
 // At returns when the window runs: now, or if it does not, the next time. It returns false if it is over.
 func (w *Window) At(now time.Time) (from, until time.Time, ok bool) {

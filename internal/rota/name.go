@@ -222,3 +222,12 @@ func LongestZone(n Name, zones []Name) (Name, bool) {
 	}
 	return best, found
 }
+
+// ShortNames returns names without their trailing dots.
+func ShortNames(names []Name) []string {
+	var out []string
+	for _, n := range names {
+		out = append(out, n.Short())
+	}
+	return out
+}

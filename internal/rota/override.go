@@ -18,10 +18,34 @@ type Override struct {
 	Expires  time.Time  `json:"expires"`
 	Match    string     `json:"match,omitempty"` // the pattern by which it was set together with others
 
+	Kind OverrideKind `json:"-"` // set it only with SetKind, because it is stored in other fields
+
 	EndsWithServer bool   `json:"ends_with_server,omitempty" doc:"The order names no duration, so it ends 24 hours after its server has gone."`
 	Host           string `json:"host,omitempty" doc:"With ends_with_server: the registered host that had the address."`
 	ServerGone     bool   `json:"server_gone,omitempty" doc:"With ends_with_server: the server has gone, and expires is shortened until it returns."`
 }
+
+// OverrideKind says what has set an override, and so what ends it.
+type OverrideKind uint8
+
+const (
+	// OverrideByPerson is set by a command such as `rota drain`, and ended by the `rota ready` of the same person.
+	OverrideByPerson OverrideKind = iota
+
+	// OverrideForFailover is a drain of `rota failover`. Any operator can end it, but no `rota ready` of a deploy
+	// script does.
+	OverrideForFailover
+
+	// OverrideForReboot is the drain of a server that shuts down, and is ended by the server after its boot.
+	OverrideForReboot
+
+	// OverrideForWindow is kept by the leader while a maintenance window runs.
+	OverrideForWindow
+
+	// OverrideConfigured stands for the key `state` of an endpoint. It is derived from the endpoint and is not stored,
+	// so no command can lift it, and it ends with the edit that removes the key.
+	OverrideConfigured
+)
 
 // ActiveAt reports whether there is an override and it has not expired.
 func (o *Override) ActiveAt(now time.Time) bool { return o != nil && now.Before(o.Expires) }
@@ -80,11 +104,10 @@ func (a Action) DefaultDuration() time.Duration {
 	return 365 * 24 * time.Hour
 }
 
-// FailoverAuthor is the author of the drains of a failover by hand. So any operator can end them, and no `rota ready` of a deploy script does.
-const FailoverAuthor = "rota failover"
-
 // IsFailover reports whether there is an override and a failover has set it. Overrides from before format 7 have no Match, and count as drains.
-func (o *Override) IsFailover() bool { return o != nil && o.Author == FailoverAuthor && o.Match != "" }
+func (o *Override) IsFailover() bool {
+	return o != nil && o.Kind == OverrideForFailover && o.Match != ""
+}
 
 // Covers reports whether a new endpoint is among those that the failover has left. standby are the endpoints that no failover drains: if one of them
 // is like the new one, a person has let clients return there.
@@ -95,25 +118,18 @@ func (o *Override) Covers(e Endpoint, standby []Endpoint) bool {
 	return len(standby) > 0 && !slices.ContainsFunc(standby, func(s Endpoint) bool { return s.Priority <= e.Priority })
 }
 
-// The key `state` of an endpoint acts as an override that never expires. That override is derived from the endpoint and
-// is not stored, so no command can lift it, and it ends with the edit that removes the key.
-
-// configuredExpiry marks such an override. Clients of earlier releases show it as a date that is never reached.
-var configuredExpiry = time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC)
-
 // HasState reports whether the definition of the endpoint takes it out of the answers.
 func HasState(e Endpoint) bool { return e.State != "" }
 
 // ConfiguredOverride returns the override that stands for Endpoint.State.
 func ConfiguredOverride(id EndpointID, state Action) *Override {
-	return &Override{
-		Endpoint: id, Action: state, Expires: configuredExpiry,
-		Author: "the configuration", Reason: "the endpoint has `state: " + string(state) + "`",
-	}
+	o := &Override{Endpoint: id, Action: state, Reason: "the endpoint has `state: " + string(state) + "`"}
+	o.SetKind(OverrideConfigured)
+	return o
 }
 
 // IsConfigured reports whether there is an override and it stands for Endpoint.State.
-func (o *Override) IsConfigured() bool { return o != nil && o.Expires.Equal(configuredExpiry) }
+func (o *Override) IsConfigured() bool { return o != nil && o.Kind == OverrideConfigured }
 
 // EndText says when the override ends. The text follows the word "until".
 func (o *Override) EndText(layout string) string {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
@@ -21,17 +22,17 @@ func TestEveryKindOfProblemHasAnAlertRule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	severities := map[Level]string{LevelOutage: "critical", LevelWarning: "warning", LevelNote: "info"}
+	severities := map[problem.Level]string{problem.LevelOutage: "critical", problem.LevelWarning: "warning", problem.LevelNote: "info"}
 	var classes []ProblemClass
-	for _, k := range kinds {
+	for k := range problem.AllTraits() {
 		for level := range severities {
-			classes = append(classes, ProblemClass{Kind: k.Name, Level: level})
+			classes = append(classes, ProblemClass{Kind: k.Kind, Level: level})
 		}
 	}
 	for kind, row := range troubleRows {
 		repeatsLeader := kind == rota.TroubleOverwritten || kind == rota.TroubleTiedVotes
 		if !repeatsLeader {
-			classes = append(classes, ProblemClass{problemNode, row.level, kind})
+			classes = append(classes, ProblemClass{problem.KindNode, row.level, kind})
 		}
 	}
 	var series, want strings.Builder

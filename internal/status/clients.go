@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -17,50 +18,29 @@ import (
 // endpoints' problems follow from the result. An incident takes its level from the problems, but derives its impact from
 // the times of the failover. Answers in the caches of resolvers are no part of the result.
 
-// Gets says what the clients of a name get.
-type Gets string
-
-// The values of Gets, the best first.
-const (
-	GetsPlanned  Gets = "planned"   // every address works, and only people or the configuration have left any out
-	GetsUnknown  Gets = "unknown"   // there is no verdict
-	GetsFewer    Gets = "fewer"     // a failure has removed some of the preferred endpoints
-	GetsStandby  Gets = "standby"   // a failure, or the hold after it, has moved clients to other endpoints
-	GetsSomeDead Gets = "some_dead" // dead addresses beside working addresses
-	GetsNothing  Gets = "nothing"   // no address that works; a fallback is no working endpoint
-)
-
-var getsOrder = []Gets{GetsPlanned, GetsUnknown, GetsFewer, GetsStandby, GetsSomeDead, GetsNothing}
-
-// Compare orders values, the worst first.
-func (g Gets) Compare(other Gets) int {
-	return cmp.Compare(slices.Index(getsOrder, other), slices.Index(getsOrder, g))
-}
-
-// IsOutage reports whether requests of clients fail.
-func (g Gets) IsOutage() bool { return g == GetsSomeDead || g == GetsNothing }
-
 // Served is what the clients of a name get: the worst result of its address families and places.
 type Served struct {
-	Gets    Gets      `json:"gets" enum:"planned,unknown,fewer,standby,some_dead,nothing" doc:"planned: every address works, and only people or the configuration have left any out; unknown: there is no verdict; fewer: a failure has removed some of the preferred endpoints; standby: a failure, or the hold after it, has moved clients to other endpoints; some_dead: dead addresses beside working ones; nothing: no address works, the answer is empty or the fallback, or the zone does not resolve."`
-	Family  string    `json:"family,omitempty" enum:"IPv4,IPv6" doc:"The address family, if the other family is better off."`
-	Place   string    `json:"place,omitempty" doc:"The clients, in words for people, if the clients of other places are better off."`
-	Read    bool      `json:"read" doc:"This node answers the name itself, or has read every DNS. Otherwise the value judges the answer that rota wants."`
-	Since   time.Time `json:"since,omitzero"`
-	Cause   []string  `json:"cause,omitempty" doc:"The endpoints whose failure is the cause, at most 100."`
-	Drained []string  `json:"drained,omitempty" doc:"Endpoints that are drained, but work and serve because no other endpoint is left. Do not stop them. At most 100."`
-	TTL     uint32    `json:"ttl" doc:"Of the answer, in seconds. Another program may have written a longer TTL than the service has."`
+	Gets    problem.Gets `json:"gets" enum:"planned,unknown,fewer,standby,some_dead,nothing" doc:"planned: every address works, and only people or the configuration have left any out; unknown: there is no verdict; fewer: a failure has removed some of the preferred endpoints; standby: a failure, or the hold after it, has moved clients to other endpoints; some_dead: dead addresses beside working ones; nothing: no address works, the answer is empty or the fallback, or the zone does not resolve."`
+	Family  string       `json:"family,omitempty" enum:"IPv4,IPv6" doc:"The address family, if the other family is better off."`
+	Place   string       `json:"place,omitempty" doc:"The clients, in words for people, if the clients of other places are better off."`
+	Read    bool         `json:"read" doc:"This node answers the name itself, or has read every DNS. Otherwise the value judges the answer that rota wants."`
+	Since   time.Time    `json:"since,omitzero"`
+	Cause   []string     `json:"cause,omitempty" doc:"The endpoints whose failure is the cause, at most 100."`
+	Drained []string     `json:"drained,omitempty" doc:"Endpoints that are drained, but work and serve because no other endpoint is left. Do not stop them. At most 100."`
+	TTL     uint32       `json:"ttl" doc:"Of the answer, in seconds. Another program may have written a longer TTL than the service has."`
 }
 
 // IsLastResort reports whether clients are served, but only because rota uses endpoints that are drained.
 func (s *Served) IsLastResort() bool { return len(s.Drained) > 0 && !s.Gets.IsOutage() }
 
 // failsForAll reports whether no client gets an address that works.
-func (s *Served) failsForAll() bool { return s.Gets == GetsNothing && s.Family == "" && s.Place == "" }
+func (s *Served) failsForAll() bool {
+	return s.Gets == problem.GetsNothing && s.Family == "" && s.Place == ""
+}
 
 // IsOnStandby reports whether the clients of all places have failed over to a standby that is meant to serve.
 func (s *Served) IsOnStandby() bool {
-	return s.Gets == GetsStandby && s.Place == "" && !s.IsLastResort()
+	return s.Gets == problem.GetsStandby && s.Place == "" && !s.IsLastResort()
 }
 
 // Served returns what the clients of a service get from its own records. ServiceView.Served also considers whether the
@@ -89,7 +69,7 @@ func (v *View) withNodeFaults(svc *rota.Service, s Served) Served {
 		return s
 	}
 	if len(svc.Publish) > 1 {
-		gets = GetsSomeDead
+		gets = problem.GetsSomeDead
 	}
 	if gets.Compare(s.Gets) >= 0 {
 		return s
@@ -100,11 +80,11 @@ func (v *View) withNodeFaults(svc *rota.Service, s Served) Served {
 // NodeFaults returns the names whose clients fail at a node's name server, whatever rota has chosen. They get
 // GetsNothing if this node answers SERVFAIL for longer than a start takes, and GetsSomeDead if another node is frozen
 // with a dead address. The result must not be changed.
-func (v *evidence) NodeFaults() map[rota.Name]Gets { return v.nodeFaults }
+func (v *evidence) NodeFaults() map[rota.Name]problem.Gets { return v.nodeFaults }
 
 // readNodeFaults collects what the troubles of the nodes say about the answers of their name servers.
 func (v *evidence) readNodeFaults(troubles []rota.Trouble) {
-	v.nodeFaults, v.withheld = map[rota.Name]Gets{}, map[rota.Name]bool{}
+	v.nodeFaults, v.withheld = map[rota.Name]problem.Gets{}, map[rota.Name]bool{}
 	for _, t := range troubles {
 		isStrict := t.Kind == rota.TroubleStrictUnknown || t.Kind == rota.TroubleStrictCatchingUp
 		switch {
@@ -112,15 +92,15 @@ func (v *evidence) readNodeFaults(troubles []rota.Trouble) {
 			v.frozenNodes = append(v.frozenNodes, t.Node)
 			for name := range strings.FieldsSeq(t.Subject) {
 				n := rota.Name(name + ".")
-				v.nodeFaults[n] = cmp.Or(v.nodeFaults[n], GetsSomeDead)
+				v.nodeFaults[n] = cmp.Or(v.nodeFaults[n], problem.GetsSomeDead)
 			}
-		case troublesShownAs[t.Kind] == problemFailing:
+		case troublesShownAs[t.Kind] == problem.KindFailing:
 			v.failedWrites = append(v.failedWrites, t)
 		case isStrict && t.Concerns != nil: // only this node's own troubles have Concerns
 			for _, n := range t.Concerns.Services {
 				v.withheld[n] = true
 				if t.Kind == rota.TroubleStrictUnknown {
-					v.nodeFaults[n] = GetsNothing
+					v.nodeFaults[n] = problem.GetsNothing
 				}
 			}
 		}
@@ -129,10 +109,10 @@ func (v *evidence) readNodeFaults(troubles []rota.Trouble) {
 
 // Outcome is what the history records of a service.
 type Outcome struct {
-	Status  string // as in ServiceView; empty: the service has no answer yet
-	AnyUp   bool   // an endpoint passes its checks
-	Fails   bool   // requests of clients fail
-	Settled bool   // the passing of time alone does not change Fails
+	Status  selection.ServiceState // as in ServiceView; empty: the service has no answer yet
+	AnyUp   bool                   // an endpoint passes its checks
+	Fails   bool                   // requests of clients fail
+	Settled bool                   // the passing of time alone does not change Fails
 }
 
 // Outcome judges a service as Served does. It is cheap while all endpoints are up.
@@ -151,7 +131,7 @@ func (v *View) Outcome(svc *rota.Service) Outcome {
 	t := v.examine(&serviceClass{Service: svc})
 	served := v.withReading(&t, v.isWritten(svc))
 	out.Status, out.Fails = v.statusWord(&t, &served, word, health), served.Gets.IsOutage()
-	out.Settled = out.Fails || served.Read || v.Now.Sub(rota.Later(sel.At, t.since)) >= passingFor
+	out.Settled = out.Fails || served.Read || v.Now.Sub(rota.Later(sel.At, t.since)) >= problem.PassingFor
 	return out
 }
 
@@ -186,11 +166,11 @@ type givenAnswer struct {
 // judgeServed sets what the clients of an examined service get, without the fields of withReading.
 func (v *View) judgeServed(t *serviceTrouble) {
 	if t.sel == nil {
-		t.served = Served{Gets: GetsUnknown}
+		t.served = Served{Gets: problem.GetsUnknown}
 		return
 	}
 	if t.isWhollyUp() {
-		t.served = Served{Gets: GetsPlanned, Since: t.sel.At}
+		t.served = Served{Gets: problem.GetsPlanned, Since: t.sel.At}
 		return
 	}
 	a := v.givenAnswer(t)
@@ -201,7 +181,7 @@ func (v *View) judgeServed(t *serviceTrouble) {
 		s.Cause, s.Since = firstAddresses(a.dead), t.dead.since
 	case s.Gets.IsOutage():
 		s.Cause, s.Since = firstAddresses(t.failing), cmp.Or(t.since, t.sel.At)
-	case s.Gets == GetsStandby || s.Gets == GetsFewer:
+	case s.Gets == problem.GetsStandby || s.Gets == problem.GetsFewer:
 		s.Cause = firstAddresses(a.lost)
 	}
 	t.served = s
@@ -296,33 +276,33 @@ func isHeldAfterFailure(m *selection.Candidate) bool {
 }
 
 // classify returns the worst that any clients get. It names their address family or place if other clients are better off.
-func (v *View) classify(t *serviceTrouble, a *givenAnswer) (gets Gets, family, place string) {
+func (v *View) classify(t *serviceTrouble, a *givenAnswer) (gets problem.Gets, family, place string) {
 	usable := slices.Concat(a.working, a.unjudged)
 	isUndecided := t.sel.WarmingUp() || len(t.sel.Replaced()) > 0 || !t.sel.DisabledSince.IsZero()
 	switch lostFamily := cmp.Or(t.sel.LostFamily(), familyWithout(usable, a.dead)); {
 	case len(usable)+len(a.dead) == 0 && isUndecided && len(t.Endpoints) > 0:
-		return GetsUnknown, "", ""
+		return problem.GetsUnknown, "", ""
 	case len(usable) == 0:
-		return GetsNothing, "", ""
+		return problem.GetsNothing, "", ""
 	case lostFamily != "":
-		return GetsNothing, lostFamily, ""
+		return problem.GetsNothing, lostFamily, ""
 	case t.panicked.who != "" && !anyServes(t.panicked.sel, usable):
-		return GetsNothing, "", t.panicked.who
+		return problem.GetsNothing, "", t.panicked.who
 	case len(a.dead) > 0:
-		return GetsSomeDead, "", t.panicked.who
+		return problem.GetsSomeDead, "", t.panicked.who
 	case len(a.lost) > 0 && len(a.drained) > 0, servesInPlaceOf(t.sel, usable, a.lost):
-		return GetsStandby, "", ""
+		return problem.GetsStandby, "", ""
 	}
 	if sites := v.leftSites(t, usable, a.lost); sites != "" {
-		return GetsStandby, "", sites
+		return problem.GetsStandby, "", sites
 	}
 	switch {
 	case includesPreferred(a.lost, usable):
-		return GetsFewer, "", ""
+		return problem.GetsFewer, "", ""
 	case len(a.unjudged) > 0:
-		return GetsUnknown, "", ""
+		return problem.GetsUnknown, "", ""
 	}
-	return GetsPlanned, "", ""
+	return problem.GetsPlanned, "", ""
 }
 
 // familyWithout returns the address family that has dead addresses and no usable address, or "".

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -54,7 +55,7 @@ func (v *evidence) failure(n rota.Name, e *rota.Endpoint) *failure {
 		case f.verdict.Status == rota.Down:
 			f.since = f.verdict.Since
 			return f
-		case seen.Down > 0 && seen.Up+seen.Draining == 0 && (v.HasAllReports || v.undecided != "") && v.Now.Sub(f.since) >= passingFor:
+		case seen.Down > 0 && seen.Up+seen.Draining == 0 && (v.HasAllReports || v.undecided != "") && v.Now.Sub(f.since) >= problem.PassingFor:
 			unjudged = cmp.Or(unjudged, f)
 		}
 	}
@@ -134,7 +135,7 @@ func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, may
 				k.advice = "rota could not read that DNS, so it assumes that the old records are still there. " + k.advice
 			}
 		}
-		if passing && v.Now.Sub(rota.Later(sel.At, f.since)) < passingFor {
+		if passing && v.Now.Sub(rota.Later(sel.At, f.since)) < problem.PassingFor {
 			continue
 		}
 		if z := outlets[at].zone; m.Serves() || z != nil && z.Waits[svc.Name] != "" {
@@ -253,9 +254,9 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	place := text.ShellWord(o.publisher + "/" + z.Zone.Short())
 	held := z.HeldOf(svc.Name)
 	switch {
-	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
+	case z.State == ZoneFailing && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
 		return keeper{why: cannotWrite(o.publisher, z), advice: "rota keeps retrying. Until a write succeeds, point the name to a working address in that DNS by hand.", next: "rota get publishers", publisher: o.publisher}, false
-	case z.State == "released": // rota no longer reads the zone
+	case z.State == ZoneReleased: // rota no longer reads the zone
 		const why = "somebody released %s in %s (rota assumes that the old records are still there)"
 		return keeper{
 			why: fmt.Sprintf(why, z.Zone.Short(), o.publisher),
@@ -263,14 +264,14 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 				"if you remove the service, confirm that with `rota remove " + text.ShellWord(svc.Name.Short()) + " --keep`.",
 			next: "rota import " + text.ShellWord(z.Zone.Short()) + " --publisher " + text.ShellWord(o.publisher) + " --reason down",
 		}, false
-	case z.State == "dry-run":
+	case z.State == ZoneDryRun:
 		return keeper{why: o.publisher + " has dry_run", advice: "To let rota update that DNS, remove dry_run from the configuration.", next: "rota plan"}, false
 	case len(held) > 0 && held[0].Forceable:
 		why, _, _ := strings.Cut(held[0].Why, "; ")
 		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true, publisher: o.publisher}, false
 	case z.Waits[svc.Name] != "":
 		return keeper{why: z.Waits[svc.Name], next: "rota cluster status"}, false
-	case v.writesAlone(o.publisher) && !svc.Policy.FailsOverLocally() && z.State == "in-step":
+	case v.writesAlone(o.publisher) && !svc.Policy.FailsOverLocally() && z.State == ZoneInStep:
 		return keeper{why: "there is no leader, so this name can only be changed manually in " + o.publisher, advice: "The other node may have written this record. That node may still be able to reach the endpoint.", next: "rota cluster status"}, false
 	case len(held) > 0:
 		return keeper{why: o.publisher + " waits: " + held[0].Why, next: "rota plan"}, true

@@ -10,14 +10,12 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
 )
-
-// blockedOrder has the values of ServiceView.Blocked, the most important first.
-var blockedOrder = []string{"failing", "held", "frozen", "released", "dry-run", "unread", "pending", "standby"}
 
 // setClients sets what clients of a service get, and what prevents that they get the answer. With several publishers it names the worst obstacle.
 func (v *View) setClients(svc *rota.Service, out *ServiceView) {
@@ -36,7 +34,7 @@ func (v *View) setClients(svc *rota.Service, out *ServiceView) {
 		have := z.recordsOf(svc.Name)
 		state, why := v.obstacle(publisher, z, svc, have)
 		if state != "" && (out.Blocked == "" || slices.Index(blockedOrder, state) < slices.Index(blockedOrder, out.Blocked)) {
-			if out.Blocked, out.Obstacle = state, why; state != "standby" {
+			if out.Blocked, out.Obstacle = state, why; state != ZoneStandby {
 				out.Wanted = wantedPart(v.State, svc, publisher, have)
 			}
 		}
@@ -59,14 +57,14 @@ func (v *View) addOwnClients(svc *rota.Service, out *ServiceView) {
 	own := out.Answer
 	switch {
 	case v.withheld[svc.Name]:
-		own, out.Blocked = nil, "pending"
+		own, out.Blocked = nil, ZonePending
 		out.Obstacle = "this node answers SERVFAIL, because it may have missed a failover or a failback"
-		if v.nodeFaults[svc.Name] == GetsNothing {
-			out.Blocked = "held"
+		if v.nodeFaults[svc.Name] == problem.GetsNothing {
+			out.Blocked = ZoneHeld
 		}
 	case v.nodeFreeze != nil:
 		if own = answerOf(v.OwnRecords(svc.Name)); !slices.Equal(own, out.Answer) {
-			out.Blocked, out.Obstacle = "frozen", "this node is frozen, so its name server keeps its answers"
+			out.Blocked, out.Obstacle = ZoneFrozen, "this node is frozen, so its name server keeps its answers"
 		}
 	}
 	out.Clients = append(out.Clients, own...)
@@ -76,7 +74,7 @@ func (v *View) addOwnClients(svc *rota.Service, out *ServiceView) {
 // ordinary start, because resolvers then ask the other nodes.
 func (v *View) OwnRecords(n rota.Name) selection.Records {
 	switch {
-	case v.nodeFaults[n] == GetsNothing:
+	case v.nodeFaults[n] == problem.GetsNothing:
 		return nil
 	case v.nodeFreeze != nil:
 		return v.answered.Records(n)
@@ -86,7 +84,7 @@ func (v *View) OwnRecords(n rota.Name) selection.Records {
 
 // answerOf returns the addresses of a name, and its aliases or its fallback. Only different places get both.
 func answerOf(records selection.Records) []string {
-	out := stringsOf(records.Addresses())
+	out := humanize.Strings(records.Addresses())
 	for _, rr := range records.Of(rota.TypeCNAME).RRs {
 		out = append(out, rr.Target.Short())
 	}
@@ -171,40 +169,40 @@ func wantedPart(st *state.State, svc *rota.Service, publisher string, have []rot
 
 // obstacle returns why the DNS of a publisher has other records of a service than wanted: a state of the publisher's zone, and a text. Both are empty if
 // it has the wanted ones. z is the zone of the service, or nil, and have is what it has of the service's name.
-func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, have []rota.RRset) (state, why string) {
+func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, have []rota.RRset) (state ZoneState, why string) {
 	switch {
 	case !v.ReadsDNS(publisher) && v.leader != "":
-		return "standby", fmt.Sprintf("only the leader %s knows what %s has", v.leader, publisher)
+		return ZoneStandby, fmt.Sprintf("only the leader %s knows what %s has", v.leader, publisher)
 	case !v.ReadsDNS(publisher):
-		return "standby", "no node leads, so none writes to " + publisher
+		return ZoneStandby, "no node leads, so none writes to " + publisher
 	case z == nil:
 		return v.Publishers.withoutZone(publisher)
 	case z.isUnreadable():
 		return z.State, cannotWrite(publisher, z)
-	case z.State == "unread":
+	case z.State == ZoneUnread:
 		return z.State, publisher + " has not been read yet"
 	case hasWanted(v.State, svc, publisher, have), z.isFull(svc.Name) && !hasUnwanted(v.State, svc, publisher, have):
 		return "", ""
-	case z.State != "failing" && z.isSettling(svc.Name, v.Now):
-		return "pending", publisher + " gets the change as soon as new probes have confirmed the verdicts"
+	case z.State != ZoneFailing && z.isSettling(svc.Name, v.Now):
+		return ZonePending, publisher + " gets the change as soon as new probes have confirmed the verdicts"
 	case len(z.HeldOf(svc.Name)) > 0:
-		return "held", fmt.Sprintf("a safety limit of %s delays the change", publisher)
-	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
+		return ZoneHeld, fmt.Sprintf("a safety limit of %s delays the change", publisher)
+	case z.State == ZoneFailing && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
 		return z.State, cannotWrite(publisher, z)
-	case z.State == "frozen":
+	case z.State == ZoneFrozen:
 		return z.State, fmt.Sprintf("rota is frozen, so it does not write to %s", publisher)
-	case z.State == "dry-run":
+	case z.State == ZoneDryRun:
 		return z.State, fmt.Sprintf("%s has dry_run, so rota does not write there", publisher)
-	case z.State == "released":
+	case z.State == ZoneReleased:
 		return z.State, fmt.Sprintf("somebody released %s in %s, so rota does not write there", shortName(z.Zone), publisher)
 	}
 	if why := z.Waits[svc.Name]; why != "" {
-		return "held", publisher + " waits: " + why
+		return ZoneHeld, publisher + " waits: " + why
 	}
-	if v.writesAlone(publisher) && z.State == "in-step" { // it also follows endpoints that have recovered, which the copy does not
+	if v.writesAlone(publisher) && z.State == ZoneInStep { // it also follows endpoints that have recovered, which the copy does not
 		return "", ""
 	}
-	return "pending", fmt.Sprintf("%s does not have the change yet", publisher)
+	return ZonePending, fmt.Sprintf("%s does not have the change yet", publisher)
 }
 
 // cannotWrite says in a few words why a publisher fails. The list of problems has the whole text.
@@ -277,7 +275,7 @@ func (v *View) outlets(svc *rota.Service) []outlet {
 // even the committed records.
 func (v *View) failsToWrite(svc *rota.Service, publisher string) bool {
 	z := cmp.Or(v.Publishers.zoneOf(publisher, svc), v.Publishers.failedSearch(publisher))
-	return v.ReadsDNS(publisher) && z != nil && z.State == "failing"
+	return v.ReadsDNS(publisher) && z != nil && z.State == ZoneFailing
 }
 
 func (v *View) ownOutlet(svc *rota.Service) outlet {
@@ -313,7 +311,7 @@ func (v *View) publisherOutlet(svc *rota.Service, publisher string) outlet {
 }
 
 // isUnreadable reports whether this leader has tried to read the zone, and never could.
-func (z *PublishedZone) isUnreadable() bool { return !z.wasRead() && z.State == "failing" }
+func (z *PublishedZone) isUnreadable() bool { return !z.wasRead() && z.State == ZoneFailing }
 
 func (z *PublishedZone) wasRead() bool { return !z.Read.IsZero() || len(z.Records) > 0 }
 
@@ -321,14 +319,14 @@ func (z *PublishedZone) wasRead() bool { return !z.Read.IsZero() || len(z.Record
 // isRead is false if the reading says nothing about the name. The service must have a selection.
 func (v *View) Reading(publisher string, svc *rota.Service) (sets []rota.RRset, written time.Time, isRead bool) {
 	z := v.Publishers.zoneOf(publisher, svc)
-	if z == nil || !z.wasRead() || z.State == "released" {
+	if z == nil || !z.wasRead() || z.State == ZoneReleased {
 		return nil, time.Time{}, false
 	}
 	if sets = z.recordsOf(svc.Name); len(sets) > 0 {
 		return sets, z.Written, true
 	}
 	// A publisher reads only the names that it would write.
-	isSkipped := v.writesAlone(publisher) || z.State == "dry-run" || v.State.Selection(svc.Name).WarmingUp()
+	isSkipped := v.writesAlone(publisher) || z.State == ZoneDryRun || v.State.Selection(svc.Name).WarmingUp()
 	return nil, z.Written, !isSkipped
 }
 
@@ -382,7 +380,7 @@ func (v *View) isWritten(svc *rota.Service) bool {
 }
 
 // isWrittenUnless is isWritten for a caller that has ServiceView.Blocked already.
-func (v *View) isWrittenUnless(svc *rota.Service, blocked string) bool {
+func (v *View) isWrittenUnless(svc *rota.Service, blocked ZoneState) bool {
 	if len(svc.Publish) == 0 || blocked != "" {
 		return false
 	}
@@ -495,8 +493,8 @@ const oldAnswerText = "the name servers still give the old answer"
 
 // givesOldAnswer reports whether a failure has changed an answer, and the name servers were asked and have only the old
 // answer. Some providers need minutes for that, so it changes no level until the propagation check reports it.
-func (v *View) givesOldAnswer(n rota.Name, gets Gets) bool {
-	hasMoved := gets == GetsStandby || gets == GetsFewer
+func (v *View) givesOldAnswer(n rota.Name, gets problem.Gets) bool {
+	hasMoved := gets == problem.GetsStandby || gets == problem.GetsFewer
 	if !hasMoved || v.sources.Agreement == nil {
 		return false
 	}

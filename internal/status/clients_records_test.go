@@ -50,7 +50,7 @@ func TestClientsAndObstacle(t *testing.T) {
 		}
 		v := x.Sources.View()
 		s := v.Service(v.State.Service(www))
-		if s.Blocked != c.blocked || !strings.HasPrefix(s.Obstacle, c.text) || (s.Obstacle == "") != (c.text == "") || !slices.Equal(s.Clients, c.have) || !slices.Equal(s.Answer, wanted) {
+		if string(s.Blocked) != c.blocked || !strings.HasPrefix(s.Obstacle, c.text) || (s.Obstacle == "") != (c.text == "") || !slices.Equal(s.Clients, c.have) || !slices.Equal(s.Answer, wanted) {
 			t.Errorf("%s: clients get %v, blocked %q: %q; want %v, %q: %q", c.name, s.Clients, s.Blocked, s.Obstacle, c.have, c.blocked, c.text)
 		}
 	}

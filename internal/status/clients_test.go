@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -26,28 +27,28 @@ func TestWhatClientsGet(t *testing.T) {
 		name   string
 		layout func(*rota.Service)
 		steps  []step
-		gets   status.Gets
+		gets   problem.Gets
 		cause  []string
 		kind   string // of the worst finding about the service
 	}{
-		{"all is well", withBackup, nil, status.GetsPlanned, nil, ""},
-		{"a drain", withBackup, []step{drain}, status.GetsPlanned, nil, ""},
-		{"a drained server stops", withBackup, []step{drain, fail(2, first)}, status.GetsPlanned, nil, ""},
-		{"the standby dies", withBackup, []step{fail(2, second)}, status.GetsPlanned, nil, "degraded"},
-		{"the spare dies", withSpare, []step{fail(2, second)}, status.GetsPlanned, nil, "degraded"},
-		{"one of two dies", twoActive, []step{fail(2, first)}, status.GetsFewer, []string{first}, "degraded"},
-		{"the main server dies", withBackup, []step{fail(2, first)}, status.GetsStandby, []string{first}, "degraded"},
-		{"the spare takes over", withSpare, []step{fail(2, first)}, status.GetsStandby, []string{first}, "degraded"},
-		{"the hold keeps the spare", withSpare, []step{fail(8, first), recovers}, status.GetsStandby, []string{first}, "degraded"},
-		{"the last resort works", withBackup, []step{drain, fail(2, second)}, status.GetsStandby, []string{second}, "degraded"},
-		{"the last resort is dead", withBackup, []step{drain, fail(2, first), fail(3, second)}, status.GetsNothing, []string{second}, "down"},
-		{"the fallback", withSorry, []step{fail(2, first, second)}, status.GetsNothing, []string{first, second}, "down"},
-		{"a replica", withReplica, []step{fail(0, second)}, status.GetsPlanned, nil, ""},
-		{"the primary dies", withReplica, []step{fail(0, second), fail(5, first)}, status.GetsNothing, []string{first}, "down"},
-		{"the DNS keeps the dead main server", withBackup, []step{stall, fail(2, first)}, status.GetsNothing, []string{first}, "dead"},
-		{"the DNS keeps one of two", twoActive, []step{stall, fail(2, first)}, status.GetsSomeDead, []string{first}, "dead"},
-		{"the failover was never written", withBackup, []step{stall, fail(8, first), recovers}, status.GetsPlanned, nil, ""},
-		{"nor the move to a standby that dies", withStrict, []step{stall, fail(2, first), recovers, fail(9, second)}, status.GetsPlanned, nil, "degraded"},
+		{"all is well", withBackup, nil, problem.GetsPlanned, nil, ""},
+		{"a drain", withBackup, []step{drain}, problem.GetsPlanned, nil, ""},
+		{"a drained server stops", withBackup, []step{drain, fail(2, first)}, problem.GetsPlanned, nil, ""},
+		{"the standby dies", withBackup, []step{fail(2, second)}, problem.GetsPlanned, nil, "degraded"},
+		{"the spare dies", withSpare, []step{fail(2, second)}, problem.GetsPlanned, nil, "degraded"},
+		{"one of two dies", twoActive, []step{fail(2, first)}, problem.GetsFewer, []string{first}, "degraded"},
+		{"the main server dies", withBackup, []step{fail(2, first)}, problem.GetsStandby, []string{first}, "degraded"},
+		{"the spare takes over", withSpare, []step{fail(2, first)}, problem.GetsStandby, []string{first}, "degraded"},
+		{"the hold keeps the spare", withSpare, []step{fail(8, first), recovers}, problem.GetsStandby, []string{first}, "degraded"},
+		{"the last resort works", withBackup, []step{drain, fail(2, second)}, problem.GetsStandby, []string{second}, "degraded"},
+		{"the last resort is dead", withBackup, []step{drain, fail(2, first), fail(3, second)}, problem.GetsNothing, []string{second}, "down"},
+		{"the fallback", withSorry, []step{fail(2, first, second)}, problem.GetsNothing, []string{first, second}, "down"},
+		{"a replica", withReplica, []step{fail(0, second)}, problem.GetsPlanned, nil, ""},
+		{"the primary dies", withReplica, []step{fail(0, second), fail(5, first)}, problem.GetsNothing, []string{first}, "down"},
+		{"the DNS keeps the dead main server", withBackup, []step{stall, fail(2, first)}, problem.GetsNothing, []string{first}, "dead"},
+		{"the DNS keeps one of two", twoActive, []step{stall, fail(2, first)}, problem.GetsSomeDead, []string{first}, "dead"},
+		{"the failover was never written", withBackup, []step{stall, fail(8, first), recovers}, problem.GetsPlanned, nil, ""},
+		{"nor the move to a standby that dies", withStrict, []step{stall, fail(2, first), recovers, fail(9, second)}, problem.GetsPlanned, nil, "degraded"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			x := withLayout(t, c.layout)
@@ -62,8 +63,8 @@ func TestWhatClientsGet(t *testing.T) {
 			if i := slices.IndexFunc(v.Findings(), func(f status.Finding) bool { return f.Gets != "" }); i >= 0 {
 				worst = v.Findings()[i]
 			}
-			isOutage, isFailover := worst.Level == status.LevelOutage, worst.FailedOver
-			if worst.Kind != c.kind || isOutage != c.gets.IsOutage() || isFailover != (c.gets == status.GetsStandby) {
+			isOutage, isFailover := worst.Level == problem.LevelOutage, worst.FailedOver
+			if string(worst.Kind) != c.kind || isOutage != c.gets.IsOutage() || isFailover != (c.gets == problem.GetsStandby) {
 				t.Errorf("kind %q, outage %v, failover %v:\n%s", worst.Kind, isOutage, isFailover, x.List())
 			}
 			harms := slices.ContainsFunc(slices.Concat(v.FaultsByCause(nil)...), func(f *status.Fault) bool { return f.Harm() != "" })
@@ -103,7 +104,7 @@ func TestEachFamilyIsJudged(t *testing.T) {
 	x := withLayout(t, func(s *rota.Service) { s.Endpoints = statustest.Service(statustest.API, first, v6).Endpoints })
 	x.Must(t, state.Event{At: statustest.Start, Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict(v6, rota.Up, "")}})
 	x.FailAll(time.Minute, v6)
-	if s := viewOfAPI(x).Served; s.Gets != status.GetsNothing || s.Family != "IPv6" {
+	if s := viewOfAPI(x).Served; s.Gets != problem.GetsNothing || s.Family != "IPv6" {
 		t.Errorf("got %+v", s)
 	}
 }
@@ -111,7 +112,7 @@ func TestEachFamilyIsJudged(t *testing.T) {
 func TestEachPlaceIsJudged(t *testing.T) {
 	x := statustest.WithSites(t, nil)
 	x.FailAll(time.Minute, statustest.AtLon)
-	if s := viewOfAPI(x).Served; s.Gets != status.GetsStandby || s.Place != "the clients of site lon" {
+	if s := viewOfAPI(x).Served; s.Gets != problem.GetsStandby || s.Place != "the clients of site lon" {
 		t.Errorf("got %+v", s)
 	}
 }
@@ -120,7 +121,7 @@ func TestUnreadAnswerIsMarked(t *testing.T) {
 	x := withLayout(t, withBackup)
 	x.Sources.Publishers = nil
 	x.FailAll(time.Minute, first)
-	if s := viewOfAPI(x).Served; s.Gets != status.GetsStandby || s.Read {
+	if s := viewOfAPI(x).Served; s.Gets != problem.GetsStandby || s.Read {
 		t.Errorf("got %+v", s)
 	}
 }

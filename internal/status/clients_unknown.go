@@ -16,8 +16,8 @@ import (
 
 // ClientsUnknown reports whether the node has no valid reading of a DNS of the service, so it cannot say what clients get.
 func (s *ServiceView) ClientsUnknown() bool {
-	unread := s.Blocked == "unread" || s.Blocked == "failing"
-	return s.Unconfirmed || s.Blocked == "standby" || unread && len(s.Clients) == 0
+	unread := s.Blocked == ZoneUnread || s.Blocked == ZoneFailing
+	return s.Unconfirmed || s.Blocked == ZoneStandby || unread && len(s.Clients) == 0
 }
 
 // unknownAnswers returns the services of which rota cannot say what clients get, because it gets no records from one of
@@ -66,7 +66,7 @@ func (in *situation) unreadZones() zoneSet {
 			z := &p.Zones[i]
 			zone := shortName(z.Zone)
 			lastSeen := rota.Later(answered[zoneID{p.Publisher, zone}], z.Read)
-			failsWholly := z.State == "failing" && len(z.Names) == 0
+			failsWholly := z.State == ZoneFailing && len(z.Names) == 0
 			if failsWholly && (lastSeen.IsZero() || lastSeen.Before(z.Since)) {
 				unread[zoneID{p.Publisher, zone}] = true
 			}
@@ -85,9 +85,9 @@ func lastAnswerOf(z *witness.ProofZone) (last time.Time, allFail bool) {
 	someFail, someMayWork := false, false
 	for _, s := range public {
 		switch {
-		case s.State == "silent", s.State == "lame", s.Unanswered:
+		case s.State == witness.ServerSilent, s.State == witness.ServerLame, s.Unanswered:
 			someFail = true
-		case s.State != "blind":
+		case s.State != witness.ServerBlind:
 			someMayWork = true
 			last = rota.Later(s.Asked, last)
 		}
@@ -178,8 +178,8 @@ func (v *View) whyUnknown(publisher string, z *PublishedZone, name rota.Name, t 
 	if svc != nil && !slices.ContainsFunc(wantsOf(v.State, svc, publisher), isRead) {
 		return RecordsUntouched
 	}
-	wasNeverRead := z == nil || z.State == "unread"
-	if wasNeverRead || z.State == "standby" || z.isUnreadable() {
+	wasNeverRead := z == nil || z.State == ZoneUnread
+	if wasNeverRead || z.State == ZoneStandby || z.isUnreadable() {
 		return RecordsUnread
 	}
 	return ""
@@ -193,3 +193,35 @@ func (x *Explained) IsUntouched() bool {
 
 // MayBeInDNS reports whether clients may get the endpoint, although Published names no DNS.
 func (e *EndpointView) MayBeInDNS() bool { return e.InDNS == InDNSUnknown && len(e.Published) == 0 }
+
+// ClientsGetOther reports whether clients get something else than rota wants, or may do so.
+func (s *ServiceView) ClientsGetOther() bool {
+	if s.Blocked == "" || s.Blocked == ZoneStandby {
+		return false
+	}
+	sorted := func(addresses []string) []string { return slices.Sorted(slices.Values(addresses)) }
+	return !slices.Equal(sorted(s.ShownClients()), sorted(s.ShownWanted()))
+}
+
+// ShownWanted returns what rota wants in the DNS that is blocked.
+func (s *ServiceView) ShownWanted() []string {
+	if len(s.Wanted) > 0 {
+		return s.WithoutOmitted(s.Wanted)
+	}
+	return s.Answered()
+}
+
+// recordsNotKnown stands for the addresses in a DNS that was never read.
+const recordsNotKnown = "the records in the DNS (not known)"
+
+// ShownClients returns what the clients of a service get. A node that does not lead does not know that, and shows the
+// answer instead.
+func (s *ServiceView) ShownClients() []string {
+	switch {
+	case s.Clients == nil, s.Blocked == ZoneStandby && len(s.Clients) == 0:
+		return s.Answered()
+	case len(s.Clients) == 0 && (s.Blocked == ZoneUnread || s.Blocked == ZoneFailing):
+		return []string{recordsNotKnown}
+	}
+	return s.Clients
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/patience"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -39,9 +40,9 @@ func (v *View) repeatedText(endpoints []*rota.Endpoint) string {
 }
 
 // addRepeated adds repeatedText to the cause of a problem.
-func (in *situation) addRepeated(p *Problem, failing []*rota.Endpoint) {
+func (in *situation) addRepeated(p *problem.Problem, failing []*rota.Endpoint) {
 	if text := in.view.repeatedText(failing); text != "" {
-		p.addCause(text)
+		p.AddCause(text)
 	}
 }
 
@@ -148,7 +149,7 @@ func (v *evidence) crashingTargets() (ids []rota.TargetID) {
 // crashingServices returns the services whose only problem is an endpoint that counts as down. The members of a class
 // differ in the times and addresses of their held endpoints, so each of them is judged.
 func (in *situation) crashingServices(classes []*serviceClass) *troubleGroup {
-	g := &troubleGroup{kind: problemDegraded}
+	g := &troubleGroup{kind: problem.KindDegraded}
 	isHeld := func(m selection.Candidate) bool { return m.Cause == selection.CauseDelayed }
 	for _, c := range classes {
 		sel := in.state.Selection(c.Name)
@@ -207,14 +208,14 @@ func (in *situation) crashLoopProblems(classes []*serviceClass) []Finding {
 	}
 	f.crashing = humanize.Distinct(addressesOf(endpoints))
 	servers, several := humanize.Names(f.crashing, maxNamed), len(f.crashing) > 1
-	f.Kind, f.Next = problemDegraded, "rota status "+f.crashing[0]
-	f.addCause(cmp.Or(in.view.repeatedText(endpoints), servers+" failed again after leaving the answer."))
-	f.addEffect(servers + " " + verb("count", several) + " as down until two minutes after the last failure.")
+	f.Kind, f.Next = problem.KindDegraded, "rota status "+f.crashing[0]
+	f.AddCause(cmp.Or(in.view.repeatedText(endpoints), servers+" failed again after leaving the answer."))
+	f.AddEffect(servers + " " + verb("count", several) + " as down until two minutes after the last failure.")
 	if names := g.names(in.state); len(names) == 1 {
 		f.Subject, f.Service = names[0], names[0]
 	} else {
 		f.Subject, f.Services = servers+" in "+humanize.Count(len(names), "service"), names
-		f.addServices()
+		addServices(&f.Problem)
 	}
 	f.title = func() string { return g.titleWith(serverTexts(endpoints)) }
 	f.setServed(in.view, g)
@@ -249,10 +250,10 @@ func (in *situation) crashLoop(classes []*serviceClass, found []Finding) *CrashL
 	}
 	held := g.heldEndpoints()
 	loop := &CrashLoop{Servers: v.repeatingServers(held), Services: g.names(in.state)}
-	p := Problem{Kind: problemDegraded, Gets: GetsStandby, StandbyUnread: !v.areRead(g)}
+	p := problem.Problem{Kind: problem.KindDegraded, Gets: problem.GetsStandby, StandbyUnread: !v.areRead(g)}
 	loop.Cause = &Cause{
-		Label: p.Label(), Level: LevelNote, Subject: humanize.Names(loop.Servers, maxNamed),
-		Text: joinSentences(v.repeatedText(held), "rota keeps the standby in the answer while the failures continue."),
+		Label: p.Label(), Level: problem.LevelNote, Subject: humanize.Names(loop.Servers, maxNamed),
+		Text: humanize.JoinSentences(v.repeatedText(held), "rota keeps the standby in the answer while the failures continue."),
 		Next: "rota status " + loop.Servers[0],
 	}
 	return loop

@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -135,11 +136,11 @@ func TestWhichNamesOfACrashLoopLoseTheirProtection(t *testing.T) {
 			if told := toldTo(shop, www); (len(told) == 0) != tc.isToldByFailover {
 				t.Errorf("the receiver of both names is told of %q", told)
 			}
-			causes := slices.DeleteFunc(v.Digest().Causes, func(c status.Cause) bool { return c.Level == status.LevelNote })
+			causes := slices.DeleteFunc(v.Digest().Causes, func(c status.Cause) bool { return c.Level == problem.LevelNote })
 			if len(causes) != tc.causes {
 				t.Errorf("the causes are %+v", causes)
 			}
-			beganThen := func(p status.Problem) bool { return p.Since.Equal(statustest.Start.Add(tc.since)) }
+			beganThen := func(p problem.Problem) bool { return p.Since.Equal(statustest.Start.Add(tc.since)) }
 			if !slices.ContainsFunc(v.Problems(), beganThen) {
 				t.Errorf("no problem began after %v: %+v", tc.since, v.Problems())
 			}
@@ -188,7 +189,7 @@ func TestServerCountsAsDownBetweenCrashes(t *testing.T) {
 			}
 			x.InStep("cf")
 			v := x.Sources.View()
-			problems := slices.DeleteFunc(v.Problems(), func(p status.Problem) bool { return p.Kind != "degraded" })
+			problems := slices.DeleteFunc(v.Problems(), func(p problem.Problem) bool { return p.Kind != "degraded" })
 			if len(problems) != rota.OneIf(c.isDown) {
 				t.Fatalf("the problems are %+v", problems)
 			}
@@ -255,7 +256,7 @@ func TestPlannedWorkMakesNoCrashLoop(t *testing.T) {
 				}
 				x.InStep("cf")
 				problems := x.Sources.View().Problems()
-				if got := slices.ContainsFunc(problems, func(p status.Problem) bool { return p.Kind == "degraded" }); got != c.isDown {
+				if got := slices.ContainsFunc(problems, func(p problem.Problem) bool { return p.Kind == "degraded" }); got != c.isDown {
 					t.Errorf("the problems are %+v", problems)
 				}
 			})

@@ -74,10 +74,32 @@ type VotesView struct {
 	Against []string `json:"against,omitempty" doc:"Vantages that hold something else, and what."`
 }
 
+// PublishedState compares an endpoint's presence in a publisher's DNS with what rota wants.
+//
+//rota:enum
+type PublishedState string
+
+const (
+	// PublishedThere means that the DNS has the endpoint, as rota wants.
+	PublishedThere PublishedState = "in"
+
+	// PublishedPending means that rota wants the endpoint in the DNS, which lacks it.
+	PublishedPending PublishedState = "pending"
+
+	// PublishedHeld means that a safety limit holds the change of the endpoint back.
+	PublishedHeld PublishedState = "held"
+
+	// PublishedLeaving means that the DNS has the endpoint, but rota does not want it there.
+	PublishedLeaving PublishedState = "leaving"
+
+	// PublishedUnread means that rota wants the endpoint in the DNS, but has not read the DNS yet.
+	PublishedUnread PublishedState = "unread"
+)
+
 // PublishedIn says whether a publisher's DNS has an endpoint.
 type PublishedIn struct {
-	Publisher string `json:"publisher"`
-	State     string `json:"state" enum:"in,pending,held,leaving,unread" doc:"in: there, as wanted; pending: wanted and not there; held: wanted and held by a limit; leaving: there and not wanted; unread: wanted, and the DNS was not read yet."`
+	Publisher string         `json:"publisher"`
+	State     PublishedState `json:"state"`
 }
 
 // Endpoints returns the wanted endpoints of a service.
@@ -238,14 +260,14 @@ func (v *View) published(svc *rota.Service, m *selection.Candidate, sel *selecti
 		switch {
 		case z == nil || z.Read.IsZero() || !v.ReadsDNS(name):
 			if wanted {
-				out = append(out, PublishedIn{name, "unread"})
+				out = append(out, PublishedIn{name, PublishedUnread})
 			}
 		default:
 			there := slices.ContainsFunc(z.recordsOf(svc.Name), func(s rota.RRset) bool { return s.Type == t && slices.Contains(s.Data, data) })
 			held := slices.ContainsFunc(z.HeldOf(svc.Name), func(h rota.HeldChange) bool { return h.Change.Key().Type == t })
 			state := publishedState(there, wanted || there && quiet)
 			if held && wanted != there {
-				state = "held"
+				state = PublishedHeld
 			}
 			if state != "" {
 				out = append(out, PublishedIn{name, state})
@@ -256,14 +278,14 @@ func (v *View) published(svc *rota.Service, m *selection.Candidate, sel *selecti
 }
 
 // publishedState returns PublishedIn.State for a DNS that was read, or "" if it neither has nor needs the endpoint.
-func publishedState(there, wanted bool) string {
+func publishedState(there, wanted bool) PublishedState {
 	switch {
 	case there && wanted:
-		return "in"
+		return PublishedThere
 	case there:
-		return "leaving"
+		return PublishedLeaving
 	case wanted:
-		return "pending"
+		return PublishedPending
 	}
 	return ""
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -58,7 +59,7 @@ func Changes(records []explain.Record) []ChangeView {
 
 func answerChange(e *state.Event, t *explain.Transition) ChangeView {
 	why := t.Why
-	if e.Kind == EventLocal {
+	if e.Kind == eventtext.EventLocal {
 		why = append([]string{e.Reason}, why...)
 	}
 	return ChangeView{
@@ -91,7 +92,7 @@ func lastRewrites(records []explain.Record) map[rota.Name]time.Time {
 	out := map[rota.Name]time.Time{}
 	for i := range records {
 		r, e := &records[i], &records[i].Event
-		if e.Kind == EventLocal {
+		if e.Kind == eventtext.EventLocal {
 			for j := range r.Transitions {
 				out[r.Transitions[j].Service] = e.At
 			}
@@ -143,7 +144,7 @@ func latestChanges(st *state.State, records []explain.Record, service string, mo
 			if reasons == nil {
 				reasons = verdictReasons(st, e)
 			}
-			text, moved := transitionText(&t, cmp.Or(shiftSummary(&t), reasons[t.Service], timerText(e, &t), eventCause(&records[i])))
+			text, moved := transitionText(&t, cmp.Or(eventtext.ShiftSummary(&t), reasons[t.Service], timerText(e, &t), eventCause(&records[i])))
 			if text == "" {
 				continue
 			}
@@ -209,7 +210,7 @@ func transitionText(t *explain.Transition, reason string) (s string, moved []str
 func verdictReasons(st *state.State, e *state.Event) map[rota.Name]string {
 	out := map[rota.Name]string{}
 	for _, d := range e.Verdicts {
-		reason := cmp.Or(downReason(d.Votes), d.Status.String())
+		reason := cmp.Or(eventtext.DownReason(d.Votes), d.Status.String())
 		for _, n := range st.Catalog().ServicesWith(d.Target) {
 			if d.Status != rota.Up {
 				out[n] = reason
@@ -238,23 +239,20 @@ func eventCause(r *explain.Record) string {
 	case e.Kind == state.EventOverride && len(e.Overrides) > 0:
 		o := &e.Overrides[0]
 		return strings.TrimSuffix(string(o.Action)+" by "+o.Author+": "+o.Reason, ": ")
-	case e.Kind == EventLocal, e.Kind == state.EventHold:
+	case e.Kind == eventtext.EventLocal, e.Kind == state.EventHold:
 		return e.Reason
 	case e.Kind == state.EventService:
-		return "changed by " + PersonText(cmp.Or(e.Actor, "the configuration"))
+		return "changed by " + eventtext.Person(cmp.Or(e.Actor, "the configuration"))
 	case e.Kind == state.EventLift:
-		return "override ended by " + cmp.Or(e.Author, PersonText(e.Actor))
+		return "override ended by " + cmp.Or(e.Author, eventtext.Person(e.Actor))
 	}
 	return eventCauses[e.Kind]
 }
 
-// unknownTimerText explains a tick without an explain.Timer, such as one that an older release has recorded.
-const unknownTimerText = "a time limit ended"
-
 var eventCauses = map[state.EventKind]string{
 	state.EventSpec:       "configuration changed",
 	state.EventRestore:    "backup restored",
-	state.EventTick:       unknownTimerText,
+	state.EventTick:       eventtext.UnknownTimer,
 	state.EventThaw:       "freeze ended",
 	state.EventFailback:   "failback",
 	state.EventRegister:   "host registered",

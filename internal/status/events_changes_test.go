@@ -8,7 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -36,7 +36,7 @@ func TestChangeByTimeNamesItsTimer(t *testing.T) {
 		c.before(x)
 		x.Must(t, state.Event{At: x.State().Deadline(), Kind: state.EventTick})
 		statustest.Mentions(t, x.Sources.View().LatestChanges("", 1), address+" "+c.want)
-		statustest.Mentions(t, status.EventText(x.Records(0, 1)[0]), "!a time limit")
+		statustest.Mentions(t, eventtext.Summary(x.Records(0, 1)[0]), "!a time limit")
 	}
 }
 
@@ -44,7 +44,7 @@ func TestChangeByTimeNamesItsTimer(t *testing.T) {
 func TestVerdictThatWasDownBefore(t *testing.T) {
 	v := statustest.Verdict("192.0.2.20", rota.Down, statustest.Refused)
 	for after, want := range map[time.Duration]string{time.Millisecond: " DOWN", time.Minute: " DOWN since " + statustest.Start.UTC().Format(time.DateTime+"Z")} {
-		if got := status.EventText(explain.Record{Event: state.Event{At: statustest.Start.Add(after), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}}}); !strings.HasSuffix(got, want) {
+		if got := eventtext.Summary(explain.Record{Event: state.Event{At: statustest.Start.Add(after), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}}}); !strings.HasSuffix(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

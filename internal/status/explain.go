@@ -46,7 +46,7 @@ type Explained struct {
 type PublisherAnswer struct {
 	Publisher string    `json:"publisher"`
 	Zone      string    `json:"zone,omitempty"`
-	State     string    `json:"state"`
+	State     ZoneState `json:"state"`
 	Place     string    `json:"place,omitempty" doc:"With policy.place: the place whose answer this DNS gives to all clients."`
 	Records   []string  `json:"records" nullable:"false"`
 	Unknown   string    `json:"unknown,omitempty" enum:"untouched,unread" doc:"Why records is empty although the DNS may have some. untouched: the publisher neither writes nor reads this type now; unread: this node has not read the zone."`
@@ -184,11 +184,11 @@ func numberVariants(endpoints []explain.EndpointExplanation) {
 
 func (v *View) publisherAnswer(name string, svc *rota.Service, x explain.Explanation) PublisherAnswer {
 	if name == rota.Embedded {
-		return PublisherAnswer{Publisher: name, Zone: shortName(svc.Zone), State: "in-step", Records: x.Answer, Read: v.Now}
+		return PublisherAnswer{Publisher: name, Zone: shortName(svc.Zone), State: ZoneInStep, Records: x.Answer, Read: v.Now}
 	}
 	z := cmp.Or(v.Publishers.zoneOf(name, svc), v.Publishers.failedSearch(name))
 	if z == nil {
-		return PublisherAnswer{Publisher: name, State: "unread", Records: []string{}, Unknown: v.whyUnknown(name, nil, svc.Name, x.Type)}
+		return PublisherAnswer{Publisher: name, State: ZoneUnread, Records: []string{}, Unknown: v.whyUnknown(name, nil, svc.Name, x.Type)}
 	}
 	out := PublisherAnswer{
 		Publisher: name, Zone: shortName(z.Zone), State: z.State, Records: []string{}, Read: z.Read, Error: text.Clean(z.Error),

@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -151,7 +152,7 @@ const strictMoveAdvice = "The command is safe only if the server that gets the c
 func failoverDrain(st *state.State, n rota.Name) *rota.Override {
 	for _, e := range st.Service(n).Endpoints {
 		for _, o := range st.OverridesOf(rota.EndpointID{Service: n, Address: e.Address}) {
-			if o.Author == rota.FailoverAuthor {
+			if o.Kind == rota.OverrideForFailover {
 				return &o
 			}
 		}
@@ -162,12 +163,12 @@ func failoverDrain(st *state.State, n rota.Name) *rota.Override {
 // returnedProblem says that clients have left a failed standby for an endpoint that was waiting for a failback.
 func returnedProblem(v *View, svc *rota.Service, at time.Time) Finding {
 	name := svc.Name.Short()
-	p := Problem{Kind: problemReturned, Subject: name, Service: name, Since: at, Next: "rota explain " + text.ShellWord(name)}
-	p.addCause("The standby failed, so the manual failback has ended without a person.")
-	p.addEffect("Clients were sent to a server that may lack the data that they had written to the standby.")
-	p.addAdvice("Check the data. To keep clients at a failed standby in the future, use `failback: strict`.")
+	p := problem.Problem{Kind: problem.KindReturned, Subject: name, Service: name, Since: at, Next: "rota explain " + text.ShellWord(name)}
+	p.AddCause("The standby failed, so the manual failback has ended without a person.")
+	p.AddEffect("Clients were sent to a server that may lack the data that they had written to the standby.")
+	p.AddAdvice("Check the data. To keep clients at a failed standby in the future, use `failback: strict`.")
 	if v.State.Selection(svc.Name).FailedOverTo() == 0 { // otherwise the command would also move clients
-		p.addAdvice("`rota failback " + text.ShellWord(name) + "` ends this warning.")
+		p.AddAdvice("`rota failback " + text.ShellWord(name) + "` ends this warning.")
 	}
 	return Finding{Problem: p}
 }
@@ -192,30 +193,30 @@ func waitsSince(st *state.State, svc *rota.Service) (since time.Time) {
 
 // failbackProblem returns one problem for all services that wait for a failback, since the return of one site lets many wait.
 func failbackProblem(v *View, waiting []rota.Name, since time.Time) Finding {
-	st, names := v.State, ShortNames(waiting)
+	st, names := v.State, rota.ShortNames(waiting)
 	words := make([]string, min(len(names), maxNamed))
 	for i := range words {
 		words[i] = text.ShellWord(names[i])
 	}
-	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
+	p := problem.Problem{Kind: problem.KindFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
 	failover := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0]))
 	_, standby := failover.Words()
 	cause := failover.upAgainText() + ", but rota waits for a manual failback"
 	isStrict := func(n rota.Name) bool { return st.Service(n).Policy.Failback.IsStrict() }
 	cause += explain.FailbackRisk(slices.ContainsFunc(waiting, isStrict))
-	p.addCause(sentence(cause))
+	p.AddCause(sentence(cause))
 	// The state cannot tell a renewed hold from an ordinary failover, so this states the rule wherever it can apply.
 	if slices.ContainsFunc(waiting, func(n rota.Name) bool { return st.Service(n).Policy.FailsOverLocally() }) {
-		p.addCause("A failback does not count if a node without a leader may have sent clients to the standby after it.")
+		p.AddCause("A failback does not count if a node without a leader may have sent clients to the standby after it.")
 	}
 	if len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
-		p.addEffect("Until you fail back, " + standby + " stays in use. " + sentence(clientsGetText(v, waiting[0])))
+		p.AddEffect("Until you fail back, " + standby + " stays in use. " + sentence(clientsGetText(v, waiting[0])))
 		return Finding{Problem: p}
 	}
 	p.Subject, p.Services = humanize.Count(len(names), "service"), names
-	p.addEffect("Until you fail back, rota keeps the standby in the answers.")
-	p.addServices()
+	p.AddEffect("Until you fail back, rota keeps the standby in the answers.")
+	addServices(&p)
 	if len(names) > maxNamed {
 		p.Next, p.Ends = "rota failback '*' --dry-run", false
 	}

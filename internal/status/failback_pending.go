@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/eventtext"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -20,7 +22,7 @@ type PendingFailback struct {
 
 // hasPendingFailback reports whether a failback waits for the main server of a service.
 func (v *View) hasPendingFailback(t *serviceTrouble) bool {
-	isAtStandby := t.Policy.Failback.TakesPerson() && t.served.Gets == GetsStandby
+	isAtStandby := t.Policy.Failback.TakesPerson() && t.served.Gets == problem.GetsStandby
 	return isAtStandby && !v.State.FailbackOrderedAt(t.Name).IsZero()
 }
 
@@ -32,7 +34,7 @@ func (v *View) pendingFailback(t *serviceTrouble) *PendingFailback {
 	out := &PendingFailback{At: v.State.FailbackOrderedAt(t.Name)}
 	for _, r := range slices.Backward(v.history()) {
 		if e := &r.Event; e.Kind == state.EventFailback && r.Refused == "" && slices.Contains(e.Failback, t.Name) {
-			out.By = PersonText(strings.TrimPrefix(cmp.Or(e.Author, e.Actor), "token:"))
+			out.By = eventtext.Person(strings.TrimPrefix(cmp.Or(e.Author, e.Actor), "token:"))
 			break
 		}
 	}

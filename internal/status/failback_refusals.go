@@ -23,7 +23,7 @@ func (v *View) RefusedFailback(r state.RefusedFailback) FailedBack {
 // FailbackRefusalText says why a service stays at its standby, and what to do. The text follows the name of the service.
 func FailbackRefusalText(r state.RefusedFailback) string {
 	const stays, again = "stays at the standby, because ", ", and then run the failback again"
-	servers := humanize.Names(stringsOf(r.Endpoints), maxNamed)
+	servers := humanize.Names(humanize.Strings(r.Endpoints), maxNamed)
 	switch {
 	case r.Obstacle == state.SecondPrimaryUp:
 		// With a long interval, the verdict may be older than the stop. The main server is then the only primary.

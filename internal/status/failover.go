@@ -6,6 +6,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -25,7 +26,7 @@ func (g *troubleGroup) onStandby() bool { return g.count((*serviceTrouble).stand
 // setServed gives a finding the worst that the clients of its services get. The loss of a whole site counts as a
 // failover, even if the other sites were serving before.
 func (f *Finding) setServed(v *View, g *troubleGroup) {
-	f.Gets = GetsPlanned
+	f.Gets = problem.GetsPlanned
 	for i := range g.services {
 		s := &g.services[i].served
 		if s.Gets.Compare(f.Gets) < 0 {
@@ -34,8 +35,8 @@ func (f *Finding) setServed(v *View, g *troubleGroup) {
 		f.OnStandby = f.OnStandby || s.IsOnStandby()
 		f.LastResort = f.LastResort || s.IsLastResort()
 	}
-	f.StandbyUnread = f.Gets == GetsStandby && !v.areRead(g)
-	f.FailedOver = f.Gets == GetsStandby || f.LostSite
+	f.StandbyUnread = f.Gets == problem.GetsStandby && !v.areRead(g)
+	f.FailedOver = f.Gets == problem.GetsStandby || f.LostSite
 }
 
 // Return says what is known about the clients of a service whose failover is over.
@@ -66,7 +67,7 @@ func (v *View) ReturnOf(service string) Return {
 		}
 	}
 	switch {
-	case v.Served(svc).Gets == GetsStandby: // each site serves, but not its own clients
+	case v.Served(svc).Gets == problem.GetsStandby: // each site serves, but not its own clients
 		return ReturnUnknown
 	case v.isWritten(svc):
 		return ReturnWritten
@@ -122,7 +123,7 @@ func (t *serviceTrouble) isHeldAtStandby() bool {
 
 // heldServices returns the services that stay at their standbys only because min_hold keeps the main server out.
 func (in *situation) heldServices(classes []*serviceClass) *troubleGroup {
-	g := &troubleGroup{kind: problemDegraded}
+	g := &troubleGroup{kind: problem.KindDegraded}
 	for _, c := range classes {
 		sel := in.state.Selection(c.Name)
 		if sel == nil || !slices.ContainsFunc(sel.Candidates(), func(m selection.Candidate) bool { return isHeldAfterFailure(&m) }) {
@@ -144,12 +145,12 @@ func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
 		return nil
 	}
 	names := g.names(in.state)
-	p := Problem{Kind: problemDegraded, Subject: names[0], Service: names[0], Next: "rota explain " + text.ShellWord(names[0])}
-	p.addCause(cmp.Or(in.view.repeatedText(g.heldEndpoints()), "The main server is up again, but it has failed recently."))
-	p.addEffect("rota keeps the standby in the answer until min_hold has passed.")
+	p := problem.Problem{Kind: problem.KindDegraded, Subject: names[0], Service: names[0], Next: "rota explain " + text.ShellWord(names[0])}
+	p.AddCause(cmp.Or(in.view.repeatedText(g.heldEndpoints()), "The main server is up again, but it has failed recently."))
+	p.AddEffect("rota keeps the standby in the answer until min_hold has passed.")
 	if len(names) > 1 {
 		p.Subject, p.Service, p.Services = humanize.Count(len(names), "service"), "", names
-		p.addServices()
+		addServices(&p)
 	}
 	f := Finding{Problem: p, About: names, patience: new(in.heldPatience(g)), title: func() string { return in.failoverTitle(g) }}
 	f.setServed(in.view, g)
@@ -158,7 +159,7 @@ func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
 
 // failoverTitle returns the title of a notification about services whose standbys serve, or "" for another problem.
 func (in *situation) failoverTitle(g *troubleGroup) string {
-	if g == nil || g.kind != problemDegraded {
+	if g == nil || g.kind != problem.KindDegraded {
 		return ""
 	}
 	if first := &g.services[0]; first.served.IsLastResort() {

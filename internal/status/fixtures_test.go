@@ -54,7 +54,7 @@ func ago(d time.Duration) time.Time { return statustest.Start.Add(statustest.Pro
 func findingOf(x *statustest.Cluster, kind string) *status.Finding {
 	x.Helper()
 	found := x.Sources.View().Findings()
-	i := slices.IndexFunc(found, func(f status.Finding) bool { return f.Kind == kind })
+	i := slices.IndexFunc(found, func(f status.Finding) bool { return string(f.Kind) == kind })
 	if i < 0 {
 		x.Fatalf("there is no problem of the kind %s:\n%s", kind, x.List())
 	}

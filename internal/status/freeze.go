@@ -7,6 +7,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -57,19 +58,19 @@ func (v *evidence) hasRecoveredInFreeze(svc *rota.Service, sel *selection.Select
 
 // awaitsThaw reports whether clients stay on the standby, or on fewer servers, although an endpoint is up again.
 func (t *serviceTrouble) awaitsThaw() bool {
-	return t.hasRecoveredEndpoint && (t.served.Gets == GetsStandby || t.served.Gets == GetsFewer)
+	return t.hasRecoveredEndpoint && (t.served.Gets == problem.GetsStandby || t.served.Gets == problem.GetsFewer)
 }
 
 const recoveredText = "An endpoint has recovered, but a freeze keeps the answer from the time of the failure."
 
 // writeRecovered describes services for which hasRecoveredInFreeze holds. answer says what their clients get.
-func (in *situation) writeRecovered(p *Problem, t *serviceTrouble, answer string) {
+func (in *situation) writeRecovered(p *problem.Problem, t *serviceTrouble, answer string) {
 	if len(t.failing) > 0 {
-		p.addSights(in.view.sights(t.Name, t.failing))
+		addSights(p, in.view.sights(t.Name, t.failing))
 	}
-	p.addCause(recoveredText)
-	p.addEffect(answer)
-	p.addAdvice("`rota thaw` ends the freeze.")
+	p.AddCause(recoveredText)
+	p.AddEffect(answer)
+	p.AddAdvice("`rota thaw` ends the freeze.")
 }
 
 // FrozenAnswers says which dead addresses the name server of a node gives because only that node is frozen.
@@ -108,26 +109,19 @@ func (a FrozenAnswers) Trouble(node string, f *rota.Freeze) rota.Trouble {
 	return t
 }
 
-const nextIfFrozenElsewhere = "rota cluster status"
-
-// IsFrozenElsewhere reports whether the problem is the freeze of another node, which `rota thaw` does not end here.
-func (p *Problem) IsFrozenElsewhere() bool {
-	return p.Kind == problemFrozen && p.Next == nextIfFrozenElsewhere
-}
-
 // frozenElsewhere returns the problem for another node's FrozenAnswers.Trouble. It has the kind and the subject that the
 // problem has on that node, so that an alert keeps its id when the leader changes.
 func frozenElsewhere(t rota.Trouble) Finding {
-	p := Problem{Kind: problemFrozen, Scope: ScopeAll, Subject: t.Node, Node: t.Node, Next: nextIfFrozenElsewhere}
+	p := problem.Problem{Kind: problem.KindFrozen, Scope: problem.ScopeAll, Subject: t.Node, Node: t.Node, Next: problem.NextIfFrozenElsewhere}
 	title, effect := t.Node+" is frozen", "it updates no DNS records, and its name server keeps its answers"
 	if dead := t.Facts.Reason; dead != "" {
-		p.Level, p.Services, p.Effect = LevelOutage, strings.Fields(t.Subject), dead
+		p.Level, p.Services, p.Effect = problem.LevelOutage, strings.Fields(t.Subject), dead
 		title, effect = title+" with a dead address in its answers", dead
 	}
-	p.addCause("The node " + t.Node + " is frozen, so " + effect + ".")
-	p.addAdvice("To end the freeze, run `rota thaw --here` on " + t.Node + ".")
+	p.AddCause("The node " + t.Node + " is frozen, so " + effect + ".")
+	p.AddAdvice("To end the freeze, run `rota thaw --here` on " + t.Node + ".")
 	return Finding{
 		Problem: p, About: []string{t.Node}, title: func() string { return title },
-		patience: new(passingFor), // `rota freeze` freezes its node a moment before the cluster
+		patience: new(problem.PassingFor), // `rota freeze` freezes its node a moment before the cluster
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -67,7 +68,7 @@ func TestFreezeShowsWhatTheChecksSeeNow(t *testing.T) {
 				statustest.Mentions(t, said, "!o endpoint is up", "!in panic")
 			}
 			harms := slices.ContainsFunc(slices.Concat(v.FaultsByCause(nil)...), func(f *status.Fault) bool { return f.Harm() != "" })
-			if harms && s.Level != status.LevelOutage {
+			if harms && s.Level != problem.LevelOutage {
 				t.Error("an incident finds harm")
 			}
 		})

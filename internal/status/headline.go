@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -16,9 +18,9 @@ type Headline struct {
 	Title string `json:"title" doc:"The worst that clients notice, or that names work."`
 	Text  string `json:"text,omitempty" doc:"The next worst, or what limits the title, in whole sentences."`
 
-	Level Level `json:"-"`
-	Mood  Mood  `json:"-"`
-	Named bool  `json:"-"` // the title names a service
+	Level problem.Level `json:"-"`
+	Mood  Mood          `json:"-"`
+	Named bool          `json:"-"` // the title names a service
 }
 
 // Mood is the kind of statement that a headline makes.
@@ -39,7 +41,7 @@ func (s *Summary) Headline() Headline {
 	case len(all) == 0 && len(s.Services) == 0:
 		return Headline{
 			Title: "No services yet", Text: "rota is running, but no service is configured.",
-			Level: LevelOK, Mood: MoodUnchecked,
+			Level: problem.LevelOK, Mood: MoodUnchecked,
 		}
 	case len(all) == 0:
 		return s.workingHeadline()
@@ -52,15 +54,17 @@ func (s *Summary) Headline() Headline {
 	return h
 }
 
-func needsAttention(l Level) bool { return l == LevelOutage || l == LevelWarning }
+func needsAttention(l problem.Level) bool {
+	return l == problem.LevelOutage || l == problem.LevelWarning
+}
 
-// Headline names the kind of the problem.
-func (p *Problem) Headline() Headline {
-	title := cmp.Or(KindOf(p.Kind).Title, p.Word())
+// HeadlineOf names the kind of a problem.
+func HeadlineOf(p *problem.Problem) Headline {
+	title := cmp.Or(problem.TraitsOf(p.Kind).Title, p.Word())
 	if p.Alone {
 		title = "this node decides alone"
 	}
-	if p.Kind == problemFrozen && p.Node != "" {
+	if p.Kind == problem.KindFrozen && p.Node != "" {
 		title = "the node " + p.Node + " is frozen"
 	}
 	return Headline{Title: strings.ToUpper(title[:1]) + title[1:], Level: p.Level}
@@ -68,20 +72,20 @@ func (p *Problem) Headline() Headline {
 
 // Ranked returns the problems in the order in which people should read them. That is their order, the worst first,
 // except that a node which decides alone comes last if it protects every name.
-func Ranked(problems []Problem) []Problem {
-	return slices.SortedStableFunc(slices.Values(problems), func(a, b Problem) int {
+func Ranked(problems []problem.Problem) []problem.Problem {
+	return slices.SortedStableFunc(slices.Values(problems), func(a, b problem.Problem) int {
 		return rota.OneIf(a.ProtectsAll) - rota.OneIf(b.ProtectsAll)
 	})
 }
 
 // Newsworthy returns the problems that a headline may name.
-func Newsworthy(problems []Problem) []Problem {
-	return immutable.Filter(problems, func(p Problem) bool { return p.Level != LevelNote })
+func Newsworthy(problems []problem.Problem) []problem.Problem {
+	return immutable.Filter(problems, func(p problem.Problem) bool { return p.Level != problem.LevelNote })
 }
 
 // headlineProblems returns the problems that compete for the title, the first in rank first.
-func (s *Summary) headlineProblems() []Problem {
-	return immutable.Filter(Ranked(Newsworthy(s.Problems)), func(p Problem) bool { return !s.isHarmlessAlone(&p) })
+func (s *Summary) headlineProblems() []problem.Problem {
+	return immutable.Filter(Ranked(Newsworthy(s.Problems)), func(p problem.Problem) bool { return !s.isHarmlessAlone(&p) })
 }
 
 // impactPhrases follow the name of one service, or the number of several.
@@ -111,7 +115,7 @@ func (s *Summary) troubleHeadlines() []Headline {
 			continue
 		}
 		switch h := impactHeadline(Impact(i), services); {
-		case h.Level == LevelOutage && Impact(i) <= ImpactPanic:
+		case h.Level == problem.LevelOutage && Impact(i) <= ImpactPanic:
 			outages = append(outages, h)
 		case Impact(i).Harms():
 			harm = append(harm, h)
@@ -121,10 +125,10 @@ func (s *Summary) troubleHeadlines() []Headline {
 	}
 	for _, p := range s.headlineProblems() {
 		switch {
-		case p.Level == LevelOutage && len(outages) == 0: // no impact says it
-			outages = append(outages, p.Headline())
-		case p.Level != LevelOutage && KindOf(p.Kind).Doubt && len(doubt) == 0:
-			h := p.Headline()
+		case p.Level == problem.LevelOutage && len(outages) == 0: // no impact says it
+			outages = append(outages, HeadlineOf(&p))
+		case p.Level != problem.LevelOutage && problem.TraitsOf(p.Kind).Doubt && len(doubt) == 0:
+			h := HeadlineOf(&p)
 			h.Text = s.doubtText(&p) // the title alone does not say whether clients are served
 			doubt = append(doubt, h)
 		}
@@ -133,11 +137,11 @@ func (s *Summary) troubleHeadlines() []Headline {
 }
 
 // doubtText says what is known about the clients during a problem with Kind.Doubt.
-func (s *Summary) doubtText(p *Problem) string {
+func (s *Summary) doubtText(p *problem.Problem) string {
 	switch {
 	case s.AnswersUnknown:
 		return unknownAnswerText("clients")
-	case p.Kind == problemFailing && s.follows():
+	case p.Kind == problem.KindFailing && s.follows():
 		return "Only the leader can know what clients get."
 	}
 	return "No outage is known."
@@ -145,23 +149,23 @@ func (s *Summary) doubtText(p *Problem) string {
 
 // follows reports whether some service is in a DNS that only the leader reads.
 func (s *Summary) follows() bool {
-	return slices.ContainsFunc(s.Services, func(x ServiceView) bool { return x.Blocked == "standby" })
+	return slices.ContainsFunc(s.Services, func(x ServiceView) bool { return x.Blocked == ZoneStandby })
 }
 
 // isHarmlessAlone reports whether a problem only says that this node decides alone, while it protects every name, or
 // after the other nodes failed with their servers. Then the headline is about the clients, and rota's own state comes second.
-func (s *Summary) isHarmlessAlone(p *Problem) bool {
+func (s *Summary) isHarmlessAlone(p *problem.Problem) bool {
 	if !p.Alone {
 		return false
 	}
 	fellWithServer := func(x Incident) bool {
-		return x.Cause != "" && slices.ContainsFunc(x.Effects, func(e Problem) bool { return e.Alone })
+		return x.Cause != "" && slices.ContainsFunc(x.Effects, func(e problem.Problem) bool { return e.Alone })
 	}
 	return p.ProtectsAll || slices.ContainsFunc(s.Incidents, fellWithServer)
 }
 
 func impactHeadline(impact Impact, services []*ServiceView) Headline {
-	h, names := Headline{Level: LevelOK}, 0
+	h, names := Headline{Level: problem.LevelOK}, 0
 	for _, x := range services {
 		names += 1 + x.Similar
 		h.Level = h.Level.Worse(x.Level)
@@ -186,19 +190,19 @@ func (s *Summary) workingHeadline() Headline {
 	remark := s.brokenText()
 	if drained := s.lastResorts(); len(drained) > 0 {
 		remark = "do not stop " + humanize.Names(drained, maxNamed)
-		h.Text = joinSentences("No other server is left, so the drain has no effect.", h.Text)
+		h.Text = humanize.JoinSentences("No other server is left, so the drain has no effect.", h.Text)
 	}
 	if remark == "" {
 		if remark = s.takenOutText(); remark != "" {
 			h.Mood = MoodPlanned
 		}
 	}
-	isAlone := slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Level != LevelNote && s.isHarmlessAlone(&p) })
+	isAlone := slices.ContainsFunc(s.Problems, func(p problem.Problem) bool { return p.Level != problem.LevelNote && s.isHarmlessAlone(&p) })
 	switch {
 	case isAlone && remark == "":
 		remark = "this node decides alone"
 	case isAlone:
-		h.Text = joinSentences(h.Text, "This node decides alone.")
+		h.Text = humanize.JoinSentences(h.Text, "This node decides alone.")
 	}
 	if remark != "" {
 		h.Title += "; " + remark
@@ -211,7 +215,7 @@ func (s *Summary) workingClaim() Headline {
 	unchecked := len(immutable.Filter(s.Services, func(x ServiceView) bool { return s.Impacts[x.Service] == ImpactUnchecked }))
 	first, names := &s.Services[0], CountServices(s.Services)
 	switch {
-	case names == 1 && first.Status == "disabled":
+	case names == 1 && first.Status == selection.ServiceDisabled:
 		text := "Its DNS answer does not change automatically, even if a check fails."
 		return Headline{Title: first.Service + " is disabled", Text: text, Mood: MoodUnchecked, Named: true}
 	case unchecked == len(s.Services):
@@ -259,11 +263,11 @@ func (s *Summary) lastResorts() []string {
 func (s *Summary) brokenText() string {
 	for _, p := range s.headlineProblems() {
 		switch {
-		case p.Kind == problemDegraded && len(s.HostsDown) > 0:
+		case p.Kind == problem.KindDegraded && len(s.HostsDown) > 0:
 			return hostsAre(s.HostsDown, "down")
-		case p.Kind == problemDegraded && s.CrashLoop != nil: // named below
-		case KindOf(p.Kind).Title != "":
-			return KindOf(p.Kind).Title
+		case p.Kind == problem.KindDegraded && s.CrashLoop != nil: // named below
+		case problem.TraitsOf(p.Kind).Title != "":
+			return problem.TraitsOf(p.Kind).Title
 		}
 	}
 	if loop := s.CrashLoop; loop != nil {
@@ -322,15 +326,15 @@ type Digest struct {
 
 // Cause is one thing to repair, with all that follows from it.
 type Cause struct {
-	Label   string    `json:"label" doc:"A word or two for people."`
-	Level   Level     `json:"level" enum:"outage,warning,unknown,note"`
-	Subject string    `json:"subject"`
-	Since   time.Time `json:"since,omitzero"`
-	By      string    `json:"by,omitempty" doc:"Who caused it, if a person did."`
-	Text    string    `json:"text" doc:"What is broken, the worst that follows from it, and what helps."`
-	Also    []string  `json:"also,omitempty" doc:"What else follows from it."`
-	Next    string    `json:"next,omitempty" doc:"A command that says more, or helps."`
-	Ends    bool      `json:"ends,omitempty" doc:"That command ends the problem."`
+	Label   string        `json:"label" doc:"A word or two for people."`
+	Level   problem.Level `json:"level" enum:"outage,warning,unknown,note"`
+	Subject string        `json:"subject"`
+	Since   time.Time     `json:"since,omitzero"`
+	By      string        `json:"by,omitempty" doc:"Who caused it, if a person did."`
+	Text    string        `json:"text" doc:"What is broken, the worst that follows from it, and what helps."`
+	Also    []string      `json:"also,omitempty" doc:"What else follows from it."`
+	Next    string        `json:"next,omitempty" doc:"A command that says more, or helps."`
+	Ends    bool          `json:"ends,omitempty" doc:"That command ends the problem."`
 }
 
 // DigestEntry is a service in a digest.
@@ -358,29 +362,29 @@ func (v *View) Digest() *Digest {
 
 // ProtectsAll reports whether the node decides alone, and every name still fails over. Its state is then not outdated,
 // although it has no leader.
-func ProtectsAll(problems []Problem) bool {
-	return slices.ContainsFunc(problems, func(p Problem) bool { return p.ProtectsAll })
+func ProtectsAll(problems []problem.Problem) bool {
+	return slices.ContainsFunc(problems, func(p problem.Problem) bool { return p.ProtectsAll })
 }
 
-// AsCause returns the problem as a cause of its own.
-func (p *Problem) AsCause() Cause {
+// AsCause returns a problem as a cause of its own.
+func AsCause(p *problem.Problem) Cause {
 	return Cause{Label: p.Label(), Level: p.Level, Subject: p.Subject, Since: p.Since, By: p.By, Text: p.Text, Next: p.Next, Ends: p.Ends}
 }
 
 // condensed returns the incident with the word and the next command of its worst effect.
 func (x *Incident) condensed() Cause {
-	withServices := len(immutable.Filter(x.Effects, func(e Problem) bool { return len(e.Named()) > 0 }))
-	describe := func(e *Problem) string {
-		text := joinSentences(e.Text, e.Advice)
+	withServices := len(immutable.Filter(x.Effects, func(e problem.Problem) bool { return len(e.Named()) > 0 }))
+	describe := func(e *problem.Problem) string {
+		text := humanize.JoinSentences(e.Text, e.Advice)
 		if withServices > 1 && len(e.Named()) > 0 { // the texts of effects do not name their services
 			return humanize.Names(e.Named(), maxNamed) + ": " + text
 		}
 		return text
 	}
 	worst := &x.Effects[0]
-	c := worst.AsCause()
+	c := AsCause(worst)
 	c.Subject = cmp.Or(humanize.Names(x.Hosts, maxNamed), c.Subject)
-	c.Text = joinSentences(x.Cause, describe(worst))
+	c.Text = humanize.JoinSentences(x.Cause, describe(worst))
 	for i := range x.Effects[1:] {
 		other := &x.Effects[i+1]
 		c.Also = append(c.Also, describe(other))
@@ -402,7 +406,7 @@ func (s *Summary) worstServices() []DigestEntry {
 	})
 	out := []DigestEntry{}
 	for _, x := range all[:min(len(all), BriefListed)] {
-		explains := func(p Problem) bool { return p.Gets != "" && slices.Contains(p.Named(), x.Service) }
+		explains := func(p problem.Problem) bool { return p.Gets != "" && slices.Contains(p.Named(), x.Service) }
 		inCrashLoop := s.CrashLoop != nil && slices.Contains(s.CrashLoop.Services, x.Service)
 		entry := DigestEntry{Service: *x, Explained: inCrashLoop || slices.ContainsFunc(s.Problems, explains)}
 		entry.Service.Similar = 0

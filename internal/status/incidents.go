@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -22,7 +23,7 @@ type Fault struct {
 	Key      string          // the same as long as it lasts, and in all services with the same check of the host
 	Endpoint rota.EndpointID // zero: it is another problem
 	Since    time.Time       // zero: not known
-	Level    Level
+	Level    problem.Level
 	Patience time.Duration // if it is shorter, it is normal
 	Out      bool          // the endpoint is not in the answer that rota wants
 	Services int           // for how many services it stands
@@ -56,7 +57,7 @@ func (in *situation) isFault(f Finding) bool {
 	if len(f.crashing) > 0 { // the crashes themselves are the faults
 		return false
 	}
-	return f.Kind != problemWarmup && f.Level != LevelNote && !in.isOnlyReminder(&f) || len(f.undone) > 0
+	return f.Kind != problem.KindWarmup && f.Level != problem.LevelNote && !in.isOnlyReminder(&f) || len(f.undone) > 0
 }
 
 func (in *situation) faultsOf(s symptom) (out Faults) {
@@ -66,11 +67,11 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 			about = []string{s.Subject}
 		}
 		for _, subject := range about {
-			key := strings.Join([]string{s.Kind, subject, string(s.TroubleKind), s.TroubleSubject}, " ")
+			key := strings.Join([]string{string(s.Kind), subject, string(s.TroubleKind), s.TroubleSubject}, " ")
 			out = append(out, &Fault{Key: key, Since: s.Since, Level: s.Level, Patience: s.incidentPatience(), in: in, finding: s.Finding})
 		}
 		for _, x := range s.undone {
-			out = append(out, &Fault{Key: s.Kind + " " + x.Service, Since: x.From, Level: LevelOutage, Undone: &x, in: in, finding: s.Finding})
+			out = append(out, &Fault{Key: string(s.Kind) + " " + x.Service, Since: x.From, Level: problem.LevelOutage, Undone: &x, in: in, finding: s.Finding})
 		}
 		return out
 	}
@@ -154,11 +155,11 @@ func (all Faults) Describe() (title, cause string) {
 	}
 	if seen == nil {
 		p := all[0].finding.Complete()
-		was := cmp.Or(KindOf(p.Kind).Was, p.Kind)
+		was := cmp.Or(problem.TraitsOf(p.Kind).Was, string(p.Kind))
 		if p.Alone {
 			was = "decided alone"
 		}
-		return humanize.Clause(p.Subject, was), cmp.Or(joinSentences(p.Cause, p.Effect), p.Text)
+		return humanize.Clause(p.Subject, was), cmp.Or(humanize.JoinSentences(p.Cause, p.Effect), p.Text)
 	}
 	title = humanize.Names(addresses, maxNamed)
 	if monitors := failedMonitors(seen); monitors != nil {
@@ -230,9 +231,9 @@ func (in *situation) isAllDown(site string) bool {
 // Harm says why clients fail because of this fault, or is empty.
 func (f *Fault) Harm() string {
 	switch t := f.trouble; {
-	case f.Level != LevelOutage, f.Undone != nil:
+	case f.Level != problem.LevelOutage, f.Undone != nil:
 		return ""
-	case f.finding.Kind == problemUnexpected: // two primaries endanger the data, but clients still get a working server
+	case f.finding.Kind == problem.KindUnexpected: // two primaries endanger the data, but clients still get a working server
 		return ""
 	case f.IsFrozenElsewhere(): // its effect does not name the node
 		return f.finding.Cause
@@ -406,7 +407,7 @@ func (v *View) RecoveryOf(id rota.EndpointID) (out Recovery) {
 	case d.Status == rota.Up:
 		out.At, out.Text = d.Since, "The checks pass again."
 	case v.State.IsActive(o, v.Now):
-		out.At, out.Text = o.Set, text.Clean(svc.Endpoints[i].AddressText()+" is not up again, but has an override: "+string(o.Action)+" by "+o.Author+inQuotes(o.Reason)+".")
+		out.At, out.Text = o.Set, text.Clean(svc.Endpoints[i].AddressText()+" is not up again, but has an override: "+string(o.Action)+" by "+o.Author+humanize.InQuotes(o.Reason)+".")
 	case svc.Policy.ExpectUp > 0 && v.State.ReplicaHealth(&svc.Endpoints[i]) == rota.Up:
 		out.Text = svc.Endpoints[i].AddressText() + " is running as a replica."
 	case d.Status != rota.Unknown || !checked:

@@ -93,7 +93,7 @@ func (s *share) addServices() {
 	default:
 		names := f.finding.Named()
 		for _, t := range cmp.Or(f.finding.group, &troubleGroup{}).services {
-			names = append(slices.Clip(names), ShortNames(t.unlisted)...)
+			names = append(slices.Clip(names), rota.ShortNames(t.unlisted)...)
 		}
 		for _, name := range names {
 			s.services = append(s.services, sharer{name: name})

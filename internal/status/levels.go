@@ -7,78 +7,15 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
-// Level says how bad a problem is, or the worst problem of a service. Only this package chooses levels. The commands,
-// the pages, Nagios and the pagers translate them.
-type Level string
-
-// The levels, the worst first.
-const (
-	LevelOutage  Level = "outage"  // clients fail, or their answer does not follow the checks any more
-	LevelWarning Level = "warning" // something is broken or waits for a person, and no client is known to fail
-	LevelUnknown Level = "unknown" // there is no verdict yet
-	LevelNote    Level = "note"    // failover works, and nothing is urgent
-	LevelOK      Level = "ok"      // of a service that no problem affects
-)
-
-var levels = []Level{LevelOK, LevelNote, LevelUnknown, LevelWarning, LevelOutage}
-
-// Compare orders levels, the worst first.
-func (l Level) Compare(other Level) int {
-	return cmp.Compare(slices.Index(levels, other), slices.Index(levels, l))
-}
-
-// Worse returns the worse of two levels.
-func (l Level) Worse(other Level) Level {
-	if other.Compare(l) < 0 {
-		return other
-	}
-	return l
-}
-
-// Scope says which services a problem affects.
-type Scope string
-
-// The scopes.
-const (
-	ScopeServices  Scope = "services"  // Service or Services
-	ScopeZones     Scope = "zones"     // those in Zones; of Publisher if there is one, unless the zones are Bogus
-	ScopePublisher Scope = "publisher" // those of Publisher, and if there are Zones, in these and not in ExceptZones
-	ScopeAll       Scope = "all"
-	ScopeCluster   Scope = "cluster" // none: other nodes or vantages do the work, or the problem harms no name
-)
-
-// Affects returns a function that reports whether the problem affects a service. It is fast also if the problem names
-// many thousands.
-func (p *Problem) Affects() func(*ServiceView) bool {
-	inZones := func(s *ServiceView) bool {
-		return closestLength(p.Zones, s.Service) > closestLength(p.ExceptZones, s.Service)
-	}
-	switch p.Scope {
-	case ScopeServices:
-		named := map[string]bool{}
-		for _, name := range p.Named() {
-			named[name] = true
-		}
-		return func(s *ServiceView) bool { return named[s.Service] }
-	case ScopeZones:
-		ofAll := p.Publisher == "" || p.Bogus // a DS record counts for all who serve the zone
-		return func(s *ServiceView) bool { return inZones(s) && (ofAll || slices.Contains(s.Publish, p.Publisher)) }
-	case ScopePublisher:
-		meant := func(name string) bool { return name == p.Publisher || p.Publisher == "" && name != rota.Embedded }
-		return func(s *ServiceView) bool {
-			return slices.ContainsFunc(s.Publish, meant) && (len(p.Zones) == 0 || inZones(s))
-		}
-	}
-	return func(*ServiceView) bool { return p.Scope == ScopeAll }
-}
-
 // servicesAffectedBy yields the services that a problem affects, sorted. It reads the whole list of services.
-func (in *situation) servicesAffectedBy(p *Problem) iter.Seq[rota.Name] {
+func (in *situation) servicesAffectedBy(p *problem.Problem) iter.Seq[rota.Name] {
 	return func(yield func(rota.Name) bool) {
-		affects := p.Affects()
+		affects := Affects(p)
 		var s ServiceView
 		for svc := range in.state.ServiceList().Scan() {
 			s.Service, s.Publish = svc.Name.Short(), svc.Publish
@@ -89,50 +26,29 @@ func (in *situation) servicesAffectedBy(p *Problem) iter.Seq[rota.Name] {
 	}
 }
 
-// closestLength returns the length of the longest of these zones that has a name, or 0.
-func closestLength(zones []string, name string) (length int) {
-	for _, z := range zones {
-		if name == z || strings.HasSuffix(name, "."+z) {
-			length = max(length, len(z))
-		}
-	}
-	return length
-}
-
 // ServiceLevels returns a function that gives a service the worst level of the problems that affect it.
-func ServiceLevels(problems []Problem) func(*ServiceView) Level {
+func ServiceLevels(problems []problem.Problem) func(*ServiceView) problem.Level {
 	affects := make([]func(*ServiceView) bool, len(problems))
 	for i := range problems {
-		affects[i] = problems[i].Affects()
+		affects[i] = Affects(&problems[i])
 	}
-	return func(s *ServiceView) Level {
-		level := LevelOK
+	return func(s *ServiceView) problem.Level {
+		level := problem.LevelOK
 		if len(s.Trials) > 0 || len(s.Publish) == 0 { // the service shows these itself, so no problem lists them
-			level = LevelWarning
+			level = problem.LevelWarning
 		}
 		for i := range problems {
 			if affects[i](s) {
-				level = level.Worse(problems[i].levelOfService(s))
+				level = level.Worse(levelOfService(&problems[i], s))
 			}
 		}
 		return level
 	}
 }
 
-// levelOfService returns the level of a service that the problem affects. A node that does not lead may hear only
-// of some services with a dead address, and then any other published service may have that outage too. The same holds
-// for the report of a frozen node.
-func (p *Problem) levelOfService(s *ServiceView) Level {
-	namesSome := p.Scope == ScopePublisher && p.Publisher == "" || p.Kind == problemFrozen
-	if namesSome && !slices.Contains(p.Services, s.Service) {
-		return LevelWarning
-	}
-	return p.Level
-}
-
 // WorstLevel returns the level of a whole installation.
-func WorstLevel(services []ServiceView, problems []Problem) Level {
-	level := LevelOK
+func WorstLevel(services []ServiceView, problems []problem.Problem) problem.Level {
+	level := problem.LevelOK
 	for i := range services {
 		level = level.Worse(services[i].Level)
 	}
@@ -150,15 +66,15 @@ func CompareServices(a, b ServiceView) int {
 // serviceViews returns a function that describes a service, with its level.
 func (in *situation) serviceViews() func(*rota.Service) ServiceView {
 	shared := ServiceLevels(problemsIn(in.shared().found))
-	failingZones := immutable.Filter(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() })
+	failingZones := immutable.Filter(problemsIn(in.shared().found), func(p problem.Problem) bool { return p.ZonesFail() })
 	unknown := in.unknownAnswers()
 	return func(svc *rota.Service) ServiceView {
 		s := in.view.describe(svc)
 		// With an obstacle or an outage, the last reading is what people need to see.
 		s.Unconfirmed = unknown[svc.Name] && s.Blocked == "" && !s.Served.Gets.IsOutage()
 		for i := range failingZones {
-			if p := &failingZones[i]; p.Affects()(&s) {
-				s.Served = Served{Gets: GetsNothing, Read: true, Since: p.Since, TTL: s.Served.TTL}
+			if p := &failingZones[i]; Affects(p)(&s) {
+				s.Served = Served{Gets: problem.GetsNothing, Read: true, Since: p.Since, TTL: s.Served.TTL}
 			}
 		}
 		s.Level = shared(&s).Worse(WorstLevel(nil, problemsIn(in.ownProblems(classOf(svc)))))
@@ -168,8 +84,8 @@ func (in *situation) serviceViews() func(*rota.Service) ServiceView {
 
 // spareSubzones takes the zones out of a problem's scope that lie below its zones, and that the publisher writes
 // separately. That does not apply to problems of name servers, because resolvers find a subzone through its parent.
-func (p *Problem) spareSubzones(all publishers) {
-	if p.Scope != ScopePublisher || len(p.Zones) == 0 {
+func spareSubzones(p *problem.Problem, all publishers) {
+	if p.Scope != problem.ScopePublisher || len(p.Zones) == 0 {
 		return
 	}
 	inScope := setOf(p.Zones)
@@ -184,4 +100,67 @@ func (p *Problem) spareSubzones(all publishers) {
 			}
 		}
 	}
+}
+
+// Affects returns a function that reports whether the problem affects a service. It is fast also if the problem names
+// many thousands.
+func Affects(p *problem.Problem) func(*ServiceView) bool {
+	inZones := func(s *ServiceView) bool {
+		return closestLength(p.Zones, s.Service) > closestLength(p.ExceptZones, s.Service)
+	}
+	switch p.Scope {
+	case problem.ScopeServices:
+		named := map[string]bool{}
+		for _, name := range p.Named() {
+			named[name] = true
+		}
+		return func(s *ServiceView) bool { return named[s.Service] }
+	case problem.ScopeZones:
+		ofAll := p.Publisher == "" || p.Bogus // a DS record counts for all who serve the zone
+		return func(s *ServiceView) bool { return inZones(s) && (ofAll || slices.Contains(s.Publish, p.Publisher)) }
+	case problem.ScopePublisher:
+		meant := func(name string) bool { return name == p.Publisher || p.Publisher == "" && name != rota.Embedded }
+		return func(s *ServiceView) bool {
+			return slices.ContainsFunc(s.Publish, meant) && (len(p.Zones) == 0 || inZones(s))
+		}
+	}
+	return func(*ServiceView) bool { return p.Scope == problem.ScopeAll }
+}
+
+// closestLength returns the length of the longest of these zones that has a name, or 0.
+func closestLength(zones []string, name string) (length int) {
+	for _, z := range zones {
+		if name == z || strings.HasSuffix(name, "."+z) {
+			length = max(length, len(z))
+		}
+	}
+	return length
+}
+
+// levelOfService returns the level of a service that the problem affects. A node that does not lead may hear only
+// of some services with a dead address, and then any other published service may have that outage too. The same holds
+// for the report of a frozen node.
+func levelOfService(p *problem.Problem, s *ServiceView) problem.Level {
+	namesSome := p.Scope == problem.ScopePublisher && p.Publisher == "" || p.Kind == problem.KindFrozen
+	if namesSome && !slices.Contains(p.Services, s.Service) {
+		return problem.LevelWarning
+	}
+	return p.Level
+}
+
+// IsBad reports whether a service has an outage, or is not up although it should be, or whether its clients get
+// something else than rota wants. A change that is about to be written is not bad, and neither is a dry run.
+func IsBad(s ServiceView) bool {
+	isNotUp := s.Status != selection.ServiceUp && s.Status != selection.ServiceDisabled
+	isStuck := s.Blocked == ZoneFailing || s.Blocked == ZoneHeld || s.Blocked == ZoneFrozen
+	return s.Level == problem.LevelOutage || len(s.Unreachable) > 0 || isNotUp || isStuck && s.ClientsGetOther()
+}
+
+// LevelOfFailure returns the level of an incident as far as it concerns one name. clientsFailed says whether that
+// name's clients got a failing address, or no address.
+func LevelOfFailure(clientsFailed bool) problem.Level {
+	if clientsFailed {
+		return problem.LevelOutage
+	}
+	return problem.LevelWarning
 }

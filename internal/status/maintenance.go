@@ -7,13 +7,30 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// WindowState says where a maintenance window stands in time.
+//
+//rota:enum
+type WindowState string
+
+const (
+	// WindowRunning means that the window has begun and not ended.
+	WindowRunning WindowState = "running"
+
+	// WindowPlanned means that the window will begin later.
+	WindowPlanned WindowState = "planned"
+
+	// WindowOver means that the window has ended, and will not be repeated.
+	WindowOver WindowState = "over"
 )
 
 // MaintenanceView is a planned maintenance: the window that runs, or the next one.
 type MaintenanceView struct {
 	Match     string      `json:"match" doc:"What is taken out, as configured."`
-	State     string      `json:"state" enum:"running,planned,over"`
+	State     WindowState `json:"state"`
 	From      time.Time   `json:"from"`
 	Until     time.Time   `json:"until"`
 	Every     string      `json:"every,omitempty" doc:"How often it begins again, such as 1d or 7d."`
@@ -26,7 +43,7 @@ type MaintenanceView struct {
 // Maintenance returns the planned maintenance: first what runs, then what comes next, and last what is over.
 func (v *View) Maintenance() []MaintenanceView {
 	out := maintenanceViews(v.State, v.Now)
-	rank := map[string]int{"over": 1}
+	rank := map[WindowState]int{WindowOver: 1}
 	slices.SortStableFunc(out, func(a, b MaintenanceView) int { return cmp.Or(rank[a.State]-rank[b.State], a.From.Compare(b.From)) })
 	return out
 }
@@ -38,16 +55,16 @@ func maintenanceViews(st *state.State, now time.Time) []MaintenanceView {
 		w := &windows[i]
 		absent := st.Matcher().Absences(w)
 		from, until, ok := w.At(now)
-		x := MaintenanceView{Match: w.Pattern(), State: "planned", From: from, Until: until, Action: w.Action, Reason: w.Reason, Endpoints: len(absent)}
+		x := MaintenanceView{Match: w.Pattern(), State: WindowPlanned, From: from, Until: until, Action: w.Action, Reason: w.Reason, Endpoints: len(absent)}
 		if w.Every > 0 {
 			x.Every = humanize.Span(w.Every)
 		}
 		at := from
 		switch {
 		case !ok:
-			x.State = "over"
+			x.State = WindowOver
 		case !now.Before(from):
-			x.State, at = "running", now
+			x.State, at = WindowRunning, now
 		}
 		if ok {
 			for _, n := range st.PlannedMaintenance(at).Held {
@@ -68,14 +85,14 @@ func maintenanceProblems(st *state.State, now time.Time) []Finding {
 		if len(w.Held) == 0 || w.From.Sub(now) > maintenanceNotice {
 			continue
 		}
-		p := Problem{Kind: problemHeld, Subject: "maintenance of " + w.Match, Services: w.Held, Next: "rota maintenance"}
+		p := problem.Problem{Kind: problem.KindHeld, Subject: "maintenance of " + w.Match, Services: w.Held, Next: "rota maintenance"}
 		why := humanize.Names(w.Held, maxNamed) + ", because no working address would be left in the answer"
-		if w.State == "running" {
+		if w.State == WindowRunning {
 			p.Since = w.From
-			p.addCause("It takes no endpoint out of " + why + ".")
-			p.addText("The maintenance takes effect as soon as another endpoint can take over.")
+			p.AddCause("It takes no endpoint out of " + why + ".")
+			p.AddText("The maintenance takes effect as soon as another endpoint can take over.")
 		} else {
-			p.addCause("It begins in " + humanize.Span(w.From.Sub(now)) + ", and would take no endpoint out of " + why + ".")
+			p.AddCause("It begins in " + humanize.Span(w.From.Sub(now)) + ", and would take no endpoint out of " + why + ".")
 		}
 		out = append(out, Finding{Problem: p})
 	}

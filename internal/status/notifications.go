@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -71,12 +72,12 @@ func restrictedTo(in *situation, classes []*serviceClass, only map[string]bool) 
 }
 
 // getsTexts complete the sentence "Clients of www.example.org get …".
-var getsTexts = map[Gets]string{
-	GetsNothing:  "no working server",
-	GetsSomeDead: "working and dead addresses",
-	GetsStandby:  "the standby",
-	GetsFewer:    "the remaining servers",
-	GetsUnknown:  "addresses without a verdict",
+var getsTexts = map[problem.Gets]string{
+	problem.GetsNothing:  "no working server",
+	problem.GetsSomeDead: "working and dead addresses",
+	problem.GetsStandby:  "the standby",
+	problem.GetsFewer:    "the remaining servers",
+	problem.GetsUnknown:  "addresses without a verdict",
 }
 
 // getsText says what clients get. It is empty if that is what was planned.
@@ -86,7 +87,7 @@ func (s *Served) getsText() string {
 		return "a drained server that works (do not stop " + humanize.Names(s.Drained, maxNamed) + ")"
 	case s.Family != "":
 		return getsTexts[s.Gets] + " over " + s.Family
-	case s.Gets == GetsStandby && s.Place != "":
+	case s.Gets == problem.GetsStandby && s.Place != "":
 		return "another site in place of the site that has failed"
 	case s.Place != "":
 		return getsTexts[s.Gets] + " in some places"
@@ -98,7 +99,7 @@ func (s *Served) getsText() string {
 func (in *situation) clientsBriefing(examined []serviceTrouble, only map[string]bool, total int) string {
 	sentences, unresolvable := in.unresolvableBriefing(only)
 	if withheld := in.withheldNames(only); len(withheld) > 0 {
-		sentences = append(sentences, "Clients cannot resolve "+humanize.Names(ShortNames(withheld), maxNamed)+" at "+in.view.node+".")
+		sentences = append(sentences, "Clients cannot resolve "+humanize.Names(rota.ShortNames(withheld), maxNamed)+" at "+in.view.node+".")
 		for _, n := range withheld {
 			unresolvable[n] = true
 		}
@@ -140,7 +141,7 @@ func (in *situation) clientsBriefing(examined []serviceTrouble, only map[string]
 	}
 	maps.DeleteFunc(unknown, func(n rota.Name, _ bool) bool { return unresolvable[n] || only != nil && !only[n.Short()] })
 	if len(unknown) > 0 {
-		names := ShortNames(slices.Sorted(maps.Keys(unknown)))
+		names := rota.ShortNames(slices.Sorted(maps.Keys(unknown)))
 		sentences = append(sentences, unknownAnswerText("clients of "+humanize.Names(names, maxNamed)))
 		rest -= len(unknown)
 	}
@@ -166,7 +167,7 @@ func (in *situation) clientsBriefing(examined []serviceTrouble, only map[string]
 // unresolvableBriefing names the services whose zones fail. Their records do not matter then.
 func (in *situation) unresolvableBriefing(only map[string]bool) (sentences []string, services map[rota.Name]bool) {
 	services = map[rota.Name]bool{}
-	for _, p := range immutable.Filter(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() }) {
+	for _, p := range immutable.Filter(problemsIn(in.shared().found), func(p problem.Problem) bool { return p.ZonesFail() }) {
 		var names []string
 		for n := range in.servicesAffectedBy(&p) {
 			if (only == nil || only[n.Short()]) && !services[n] {
@@ -183,7 +184,7 @@ func (in *situation) unresolvableBriefing(only map[string]bool) (sentences []str
 // withheldNames returns the strict services for which this node reports that it answers SERVFAIL, sorted.
 func (in *situation) withheldNames(only map[string]bool) (names []rota.Name) {
 	for n, gets := range in.view.nodeFaults {
-		if gets == GetsNothing && (only == nil || only[n.Short()]) {
+		if gets == problem.GetsNothing && (only == nil || only[n.Short()]) {
 			names = append(names, n)
 		}
 	}
@@ -233,7 +234,7 @@ func (v *View) downBriefing(examined []serviceTrouble, told []*Finding) string {
 	if len(down) == 0 {
 		return crashLoops
 	}
-	return joinSentences("Also down: "+humanize.Names(down, maxNamed)+".", crashLoops)
+	return humanize.JoinSentences("Also down: "+humanize.Names(down, maxNamed)+".", crashLoops)
 }
 
 // maxJudgedNow limits the services whose next failover a briefing judges itself. The leader's report has the others, but
@@ -289,7 +290,7 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 	}
 	report := cmp.Or(v.failover, &FailoverReport{})
 	for _, e := range report.Entries {
-		services := ShortNames(e.Names)
+		services := rota.ShortNames(e.Names)
 		// Every node knows the verdicts, but only the leader knows some other defects, such as silent vantages.
 		mayBeUnknownHere := v.hasCopyOfFailover() && e.Cause != readiness.StandbyDown
 		if !mayBeUnknownHere {
@@ -390,41 +391,38 @@ type Failure struct {
 // failureOf returns the Failure of a finding whose standbys are known to be in the DNS.
 func (in *situation) failureOf(f *Finding) Failure {
 	g := f.group
-	isFailover := g != nil && f.Kind == problemDegraded && f.Gets == GetsStandby && f.OnStandby
+	isFailover := g != nil && f.Kind == problem.KindDegraded && f.Gets == problem.GetsStandby && f.OnStandby
 	needsMoreWords := func(t *serviceTrouble) bool { return t.allStalled || len(t.failing) == 0 || isPlaced(t.Service) }
 	if !isFailover || f.LostSite || f.LastResort || f.StandbyUnread || g.count(needsMoreWords) > 0 {
 		return Failure{}
 	}
 	first := &g.services[0]
-	var p Problem
-	p.addSights(in.view.sights(first.Name, first.failing))
+	var p problem.Problem
+	addSights(&p, in.view.sights(first.Name, first.failing))
 	in.addRepeated(&p, first.failing)
-	p.addText(in.expiredText(first))
-	p.addText(in.unmanagedText(&f.Problem))
+	p.AddText(in.expiredText(first))
+	p.AddText(in.unmanagedText(&f.Problem))
 	first.advise(in.view, &p)
 	return Failure{Services: g.subject(), Text: text.Clean(humanize.CheckText(p.Text))}
 }
 
-// OnFailover is the word of notify.on for problems with Finding.FailedOver, whatever their kind is.
-const OnFailover = "failover"
-
 // IsAmong reports whether a receiver wants to know the problem. selected is as KindsOn returns it.
 func (f *Finding) IsAmong(selected []string) bool {
-	has := func(kind string) bool { return slices.Contains(selected, kind) }
+	has := func(kind problem.Kind) bool { return slices.Contains(selected, string(kind)) }
 	// The last resort is only a warning, but no regular endpoint is left, and somebody may be about to stop that server.
 	failedToLastResort := f.LastResort && f.FailedOver
 	return has(f.Kind) ||
-		has(OnFailover) && f.FailedOver ||
-		has(problemDown) && (f.LostSite || f.Escalated() || failedToLastResort) ||
-		has(problemPanic) && failedToLastResort
+		slices.Contains(selected, problem.OnFailover) && f.FailedOver ||
+		has(problem.KindDown) && (f.LostSite || f.Escalated() || failedToLastResort) ||
+		has(problem.KindPanic) && failedToLastResort
 }
 
 // KindsOn returns the names of the kinds that some words of notify.on select, and OnFailover if it is among the words.
 func KindsOn(words []string) []string {
-	out := immutable.Filter(words, func(w string) bool { return w == OnFailover })
-	for _, k := range kinds {
+	out := immutable.Filter(words, func(w string) bool { return w == problem.OnFailover })
+	for k := range problem.AllTraits() {
 		if slices.ContainsFunc(k.On, func(w string) bool { return slices.Contains(words, w) }) {
-			out = append(out, k.Name)
+			out = append(out, string(k.Kind))
 		}
 	}
 	return out
@@ -440,12 +438,12 @@ func (f *Finding) outageTitle() string {
 	if f.ZonesFail() {
 		return f.Subject + " " + isDown + " (name server problem)"
 	}
-	cause := map[string]string{problemPanic: "in PANIC", problemDead: "dead address in the answer"}[f.Kind]
+	cause := map[problem.Kind]string{problem.KindPanic: "in PANIC", problem.KindDead: "dead address in the answer"}[f.Kind]
 	if cause == "" || f.group == nil || !f.Gets.IsOutage() {
 		return ""
 	}
 	state := "has an outage"
-	if f.Gets == GetsNothing {
+	if f.Gets == problem.GetsNothing {
 		state = isDown
 	}
 	return humanize.Clause(f.group.subject(), state) + humanize.InBrackets(cause)
@@ -457,7 +455,7 @@ func (f *Finding) PastTitle(about int) string {
 	if f.Alone && f.StopsVerdicts() {
 		return f.Subject + " decided alone"
 	}
-	if f.Kind != problemDiffers || about >= len(f.Zones) {
+	if f.Kind != problem.KindDiffers || about >= len(f.Zones) {
 		return ""
 	}
 	subject := cmp.Or(f.Service, f.Zones[about])
@@ -515,17 +513,17 @@ func servicesOfCommand(e *state.Event) (names []string) {
 	for _, id := range e.Lift {
 		names = append(names, id.Service.Short())
 	}
-	return append(names, ShortNames(e.Failback)...)
+	return append(names, rota.ShortNames(e.Failback)...)
 }
 
 // Last returns the time of the last command that can end a problem, or zero. about is one of Finding.About.
-func (c Commands) Last(kind, about string) time.Time {
+func (c Commands) Last(kind problem.Kind, about string) time.Time {
 	switch kind {
-	case problemFrozen:
+	case problem.KindFrozen:
 		return c.thaw
-	case problemOverwritten:
+	case problem.KindOverwritten:
 		return c.instruction
-	case problemHeld, problemDead:
+	case problem.KindHeld, problem.KindDead:
 		return rota.Later(c.byService[about], c.instruction)
 	}
 	return c.byService[about]

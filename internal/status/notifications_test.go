@@ -120,7 +120,7 @@ func TestBriefing(t *testing.T) {
 		},
 		{
 			name: "a server does not return from its reboot", told: true, do: func(x *statustest.Cluster) {
-				x.Override(time.Minute, status.RebootAuthor, "", rota.ActionDrain, statustest.API, first)
+				x.Override(time.Minute, rota.RebootAuthor, "", rota.ActionDrain, statustest.API, first)
 				x.FailAll(2*time.Minute, first)
 			},
 			want: []string{"All clients get working servers.", "Also down: 192.0.2.20 (drain by rota reboot)."},

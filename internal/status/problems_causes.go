@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -19,9 +20,9 @@ import (
 // Incident is one cause with all that follows from it. A dead host is several problems if some of its services are down and others only degraded,
 // because alerts select problems by their kind. To a person it is one thing to repair.
 type Incident struct {
-	Cause   string    // what to repair first; empty: the text of the effect says it
-	Hosts   []string  // whose failures Cause describes
-	Effects []Problem // at least one, the worst first. Their texts repeat neither Cause nor their Advice
+	Cause   string            // what to repair first; empty: the text of the effect says it
+	Hosts   []string          // whose failures Cause describes
+	Effects []problem.Problem // at least one, the worst first. Their texts repeat neither Cause nor their Advice
 }
 
 // symptom is a problem with what is seen of its failing endpoints, one sight for each fault. Other problems than those of endpoints have none.
@@ -56,7 +57,7 @@ func distinctFaults(all []sight) []sight {
 }
 
 func (in *situation) symptom(f *Finding) symptom {
-	if f.group == nil || f.Kind == problemHeld {
+	if f.group == nil || f.Kind == problem.KindHeld {
 		return symptom{Finding: f}
 	}
 	var all []sight
@@ -66,7 +67,7 @@ func (in *situation) symptom(f *Finding) symptom {
 			d, _, _ := in.state.DecidingVerdict(t.Name, e)
 			all = append(all, in.view.sight(e, d, in.view.votes(d.Target)))
 		}
-		if f.Kind == problemDead {
+		if f.Kind == problem.KindDead {
 			for _, x := range t.dead.failures {
 				all = append(all, in.view.sight(x.Endpoint, x.verdict, x.votes))
 			}
@@ -80,7 +81,7 @@ func (f *Finding) stoppedPublisher() string {
 	if f.group != nil && f.group.services[0].dead != nil {
 		return f.group.services[0].dead.publisher
 	}
-	if f.Kind == problemFailing || f.Kind == problemHeld {
+	if f.Kind == problem.KindFailing || f.Kind == problem.KindHeld {
 		return f.Publisher
 	}
 	return ""
@@ -111,7 +112,7 @@ func joinOnsets(sets disjointSets, all []onset, key func(*sight) string, within 
 
 // missingNodes returns the nodes whose silence is all that a problem reports.
 func (in *situation) missingNodes(f *Finding) []cluster.Member {
-	isSilence := f.Kind == problemSilent || f.TroubleKind == rota.TroubleSilent
+	isSilence := f.Kind == problem.KindSilent || f.TroubleKind == rota.TroubleSilent
 	if in.cluster == nil || !f.Alone && !isSilence {
 		return nil
 	}
@@ -223,7 +224,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 	var seen []sight
 	var writeErrors []string
 	var groups []*troubleGroup
-	var others, ofNodes []Problem
+	var others, ofNodes []problem.Problem
 	byOutcome := map[string]*troubleGroup{}
 	for _, s := range symptoms {
 		if len(s.seen) == 0 {
@@ -260,8 +261,8 @@ func (in *situation) incident(symptoms []symptom) Incident {
 	for _, g := range groups {
 		out.Effects = append(out.Effects, in.effect(g, len(others) > 0))
 	}
-	slices.SortStableFunc(out.Effects, func(a, b Problem) int {
-		if a.Level != b.Level || a.Level == LevelOutage { // the problems are in this order already
+	slices.SortStableFunc(out.Effects, func(a, b problem.Problem) int {
+		if a.Level != b.Level || a.Level == problem.LevelOutage { // the problems are in this order already
 			return a.Level.Compare(b.Level)
 		}
 		return a.Gets.Compare(b.Gets)
@@ -271,7 +272,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 		out.Hosts = nil
 		out.Cause, first.Text = text.Clean(strings.Join(writeErrors, " ")), text.Clean(out.Cause+" "+first.Text)
 	}
-	at := slices.IndexFunc(out.Effects, func(e Problem) bool { return !e.ClientsFail() }) // a publisher stands below the dead addresses that it keeps
+	at := slices.IndexFunc(out.Effects, func(e problem.Problem) bool { return !e.ClientsFail() }) // a publisher stands below the dead addresses that it keeps
 	if at < 0 {
 		at = len(out.Effects)
 	}
@@ -288,7 +289,7 @@ func hostsOf(seen []sight) (hosts []string) {
 }
 
 // outcomeKey is equal for services of which the same can be said: what clients get, and what helps.
-func (t *serviceTrouble) outcomeKey(kind string) string {
+func (t *serviceTrouble) outcomeKey(kind problem.Kind) string {
 	key := fmt.Sprint(kind, t.level, selection.PanicKey(t.Service, t.panicked.sel), t.sel.LostFamily(), t.sel.Fallback(), t.panicked.who, t.onlyPartsOfAliases())
 	key += fmt.Sprint(t.served.Gets, t.served.Drained, t.familyAdvice())
 	if t.dead != nil {
@@ -298,7 +299,7 @@ func (t *serviceTrouble) outcomeKey(kind string) string {
 }
 
 // effect says what clients of some services get. withPublisher means that another effect says why a publisher does not write.
-func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
+func (in *situation) effect(g *troubleGroup, withPublisher bool) problem.Problem {
 	slices.SortFunc(g.services, func(a, b serviceTrouble) int { return cmp.Compare(a.Name, b.Name) })
 	t, single := &g.services[0], g.size() == 1
 	out := in.troubleProblem(g).Problem
@@ -310,14 +311,14 @@ func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
 		}
 	case t.dead != nil:
 		out.Text, out.Advice = "Clients "+g.deadText()+", because "+t.dead.why+".", t.dead.advice
-	case g.kind == problemDegraded && !t.onlyPartsOfAliases() && !t.served.IsLastResort() && in.handled(g):
+	case g.kind == problem.KindDegraded && !t.onlyPartsOfAliases() && !t.served.IsLastResort() && in.handled(g):
 		out.Text = in.handledText(g)
 	case single:
 		out.Text = in.outcome(t, &sight{})
 	default:
 		out.Text = in.groupOutcome(g)
 	}
-	out.Advice = joinSentences(t.familyAdvice(), out.Advice)
+	out.Advice = humanize.JoinSentences(t.familyAdvice(), out.Advice)
 	if key := selection.PanicKey(t.Service, t.panicked.sel); key != "" {
 		out.Advice += " " + sentence(key)
 	}

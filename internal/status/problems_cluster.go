@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -22,20 +23,20 @@ func (in *situation) clusterProblems() []Finding {
 		state, _ := nodeState(c, silent, in.now)
 		if state != nil {
 			if state.lacksOnlyLeader && in.mayMoveEveryName() { // most likely the other machine only reboots
-				state.patience = new(doubtPatience)
+				state.patience = new(problem.DoubtPatience)
 				state.ProtectsAll = in.canMoveEveryName() && !in.anyNameWaitsForLeader()
 			}
 			out = append(out, *state)
 		}
 		for _, m := range silent {
-			i := slices.IndexFunc(vantages, func(p Problem) bool { return p.Kind == problemSilent && p.Vantage == m.Name })
+			i := slices.IndexFunc(vantages, func(p problem.Problem) bool { return p.Kind == problem.KindSilent && p.Vantage == m.Name })
 			switch {
 			case i >= 0: // a node that does not answer sends no reports either
 				vantages[i].Node, vantages[i].Since = m.Label(), m.SilentSince
-				vantages[i].addSilence()
+				addSilence(&vantages[i])
 			case state == nil || c.Leader != "": // else its silence is the reason why there is no leader
-				p := Problem{Kind: problemNode, Subject: m.Label(), Node: m.Label(), Since: m.SilentSince, Next: "rota cluster status"}
-				p.addSilence()
+				p := problem.Problem{Kind: problem.KindNode, Subject: m.Label(), Node: m.Label(), Since: m.SilentSince, Next: "rota cluster status"}
+				addSilence(&p)
 				out = append(out, Finding{Problem: p, TroubleKind: rota.TroubleSilent})
 			}
 		}
@@ -48,15 +49,15 @@ func (in *situation) clusterProblems() []Finding {
 }
 
 // addSilence says that the subject is a node that does not answer.
-func (p *Problem) addSilence() {
-	p.addCause("It does not answer other nodes.")
-	p.addEffect("If the node is still running, its name server may answer with outdated addresses.")
+func addSilence(p *problem.Problem) {
+	p.AddCause("It does not answer other nodes.")
+	p.AddEffect("If the node is still running, its name server may answer with outdated addresses.")
 }
 
 // addSilent names the nodes that do not answer, if there are any.
-func (p *Problem) addSilent(silent []cluster.Member) {
+func addSilent(p *problem.Problem, silent []cluster.Member) {
 	if len(silent) > 0 {
-		p.addCause("These nodes do not answer: " + humanize.Names(labels(silent), maxNamed) + ".")
+		p.AddCause("These nodes do not answer: " + humanize.Names(labels(silent), maxNamed) + ".")
 	}
 }
 
@@ -86,23 +87,23 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 		}
 		switch shownAs := troublesShownAs[t.Kind]; {
 		case t.Kind == rota.TroubleTwoClusters, slices.Contains(labels(silent), t.Node): // nodeState and clusterProblems tell these
-		case shownAs == problemFrozen:
+		case shownAs == problem.KindFrozen:
 			out = append(out, frozenElsewhere(t))
-		case shownAs == problemDead:
+		case shownAs == problem.KindDead:
 			p := deadAtLeader(node, t)
 			// The alerts that this node has sent for these services without a leader are not over.
 			out = append(out, Finding{Problem: p, About: p.Services, OmitsSome: !t.Facts.NamesAll})
-		case shownAs == problemFailing:
+		case shownAs == problem.KindFailing:
 			if !c.Leading { // otherwise it is the last word of the former leader
 				p := v.failingAtLeader(node, t)
 				out = append(out, Finding{Problem: p, About: v.aboutFailingZones(&p)})
 			}
 		case shownAs == "":
-			p := Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Next: next}
+			p := problem.Problem{Kind: problem.KindNode, Subject: cmp.Or(node, "the cluster"), Node: node, Next: next}
 			if node == c.Node {
-				p.setHarm(v.State, t)
+				setHarm(&p, v.State, t)
 			}
-			p.addCause(sentence(text))
+			p.AddCause(sentence(text))
 			isSymptom := t.Kind == rota.TroubleCannotWrite && v.Publishers.failsEverywhere(t.Subject)
 			f := Finding{Problem: p, TroubleKind: t.Kind, TroubleSubject: t.Subject, OnlyContinues: isSymptom}
 			if t.Kind == rota.TroubleCannotWrite && node == c.Node {
@@ -117,9 +118,9 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 // unwritableZones returns the failing zones that a TroubleCannotWrite implies. A zone stops failing when it needs no
 // change, for example because the main server is back, but the DNS may still refuse every update.
 func (v *View) unwritableZones(t rota.Trouble) *Finding {
-	p := Problem{Kind: problemFailing, Level: LevelWarning, Subject: t.Subject, Publisher: t.Subject}
+	p := problem.Problem{Kind: problem.KindFailing, Level: problem.LevelWarning, Subject: t.Subject, Publisher: t.Subject}
 	if t.Concerns != nil {
-		p.Zones = ShortNames(t.Concerns.Zones)
+		p.Zones = rota.ShortNames(t.Concerns.Zones)
 	}
 	return &Finding{Problem: p, About: v.aboutFailingZones(&p)}
 }
@@ -137,52 +138,52 @@ func firstTrouble(c *ClusterStatus, wanted func(rota.Trouble) bool) (kind rota.T
 // nodeState returns the problem if this node's state may be old, or if nothing can be decided. Both often have one cause.
 // noQuorum means that only votes are missing.
 func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Finding, noQuorum bool) {
-	p := Finding{Problem: Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}}
+	p := Finding{Problem: problem.Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}}
 	kind, undecided := firstTrouble(c, rota.Trouble.Undecided)
 	_, twoClusters := firstTrouble(c, func(t rota.Trouble) bool { return t.Kind == rota.TroubleTwoClusters && t.Node == "" })
 	const old = "Its status and its DNS answers may be out of date."
 	stale := !c.StaleSince.IsZero() && now.Sub(c.StaleSince) > electionTime
 	switch {
 	case c.Removed:
-		p.Kind = problemOutdated
-		p.addCause("This node is no longer a member of the cluster.")
-		p.addEffect(old)
-		p.addAdvice("Use another node.")
+		p.Kind = problem.KindOutdated
+		p.AddCause("This node is no longer a member of the cluster.")
+		p.AddEffect(old)
+		p.AddAdvice("Use another node.")
 	case len(c.YieldsTo) > 0:
-		p.Kind, p.Subject = problemUndecided, "the cluster"
-		p.addCause(cmp.Or(twoClusters, "Another cluster with the same id controls the DNS records."))
+		p.Kind, p.Subject = problem.KindUndecided, "the cluster"
+		p.AddCause(cmp.Or(twoClusters, "Another cluster with the same id controls the DNS records."))
 		if twoClusters == "" {
-			p.addEffect("This cluster does not update any DNS records and accepts no commands.")
-			p.addAdvice("Use " + humanize.Names(c.YieldsTo, maxNamed) + ".")
+			p.AddEffect("This cluster does not update any DNS records and accepts no commands.")
+			p.AddAdvice("Use " + humanize.Names(c.YieldsTo, maxNamed) + ".")
 		}
 	case c.TwoClusters:
-		p.Kind, p.Scope, p.Subject, p.TroubleKind = problemNode, ScopeAll, "the cluster", rota.TroubleTwoClusters
-		p.addCause(cmp.Or(twoClusters, "There are two clusters with the same id."))
+		p.Kind, p.Scope, p.Subject, p.TroubleKind = problem.KindNode, problem.ScopeAll, "the cluster", rota.TroubleTwoClusters
+		p.AddCause(cmp.Or(twoClusters, "There are two clusters with the same id."))
 	case !c.AloneSince.IsZero():
 		return aloneProblem(c, silent, now), false
 	case stale && c.Leader == "" && len(silent) > 0 && len(silent) == len(c.Members)-1:
-		p.Kind = problemOutdated
-		p.addCause(c.Node + " reaches no other node: it is cut off, or the others have stopped.")
-		p.addEffect("This node cannot make failover decisions. " + old)
-		p.addSilent(silent)
+		p.Kind = problem.KindOutdated
+		p.AddCause(c.Node + " reaches no other node: it is cut off, or the others have stopped.")
+		p.AddEffect("This node cannot make failover decisions. " + old)
+		addSilent(&p.Problem, silent)
 	case stale && c.Leader != "":
-		p.Kind = problemOutdated
-		p.addCause(c.Node + " receives nothing new from the leader " + c.Leader + ".")
-		p.addEffect(old)
+		p.Kind = problem.KindOutdated
+		p.AddCause(c.Node + " receives nothing new from the leader " + c.Leader + ".")
+		p.AddEffect(old)
 	case undecided != "":
-		p.Kind, p.Subject = problemUndecided, "the cluster"
-		p.addCause(undecided)
-		p.addEffect("The DNS answers do not change, even if an endpoint fails.")
+		p.Kind, p.Subject = problem.KindUndecided, "the cluster"
+		p.AddCause(undecided)
+		p.AddEffect("The DNS answers do not change, even if an endpoint fails.")
 		if noQuorum = kind == rota.TroubleNoQuorum; noQuorum {
 			p.Next = "rota get vantages"
 		}
 		if c.Leader == "" {
-			p.addSilent(silent)
+			addSilent(&p.Problem, silent)
 		}
 	case stale && c.Leader == "":
-		p.Kind, p.Subject = problemUndecided, "the cluster"
-		p.addCause("The cluster has no leader, so it cannot make failover decisions.")
-		p.addEffect("The DNS answers do not change, even if an endpoint fails.")
+		p.Kind, p.Subject = problem.KindUndecided, "the cluster"
+		p.AddCause("The cluster has no leader, so it cannot make failover decisions.")
+		p.AddEffect("The DNS answers do not change, even if an endpoint fails.")
 	default:
 		return nil, false
 	}
@@ -190,28 +191,28 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 }
 
 // vantageProblems returns the vantages that do not vote; if too few are left for a verdict, one problem about all.
-func (in *situation) vantageProblems() []Problem {
+func (in *situation) vantageProblems() []problem.Problem {
 	vs := &in.vantages
 	if vs.Voting < 0 || len(vs.Items) == 0 {
 		return nil // only the leader knows
 	}
 	led := in.ledSince()
-	var out []Problem
+	var out []problem.Problem
 	var names []string
 	for _, x := range vs.Items {
-		p := Problem{Kind: problemSilent, Subject: x.Vantage, Vantage: x.Vantage, Since: x.Report, Next: "rota get vantages"}
+		p := problem.Problem{Kind: problem.KindSilent, Subject: x.Vantage, Vantage: x.Vantage, Since: x.Report, Next: "rota get vantages"}
 		switch x.State {
-		case "silent":
+		case VantageSilent:
 			if in.now.Sub(led) < rota.DefaultMaxAge { // a new leader has not heard everybody yet
 				continue
 			}
 			p.Since = led
-			p.addCause("It has sent no report.")
-		case "stale":
-			p.addCause("It has stopped sending reports.")
-		case "abstaining":
+			p.AddCause("It has sent no report.")
+		case VantageStale:
+			p.AddCause("It has stopped sending reports.")
+		case VantageAbstaining:
 			p.Since = time.Time{}
-			p.addCause("It abstains: " + x.Reason + ".")
+			p.AddCause("It abstains: " + x.Reason + ".")
 		default:
 			continue
 		}
@@ -219,21 +220,21 @@ func (in *situation) vantageProblems() []Problem {
 		out = append(out, p)
 	}
 	for i := range out {
-		out[i].addEffect(sentence(votesText(vs, "and")))
+		out[i].AddEffect(sentence(votesText(vs, "and")))
 	}
 	if vs.Voting >= vs.Need || len(names) == 0 {
 		return out
 	}
-	p := Problem{Kind: problemUndecided, Subject: "the vantages", Since: out[0].Since, Next: "rota get vantages"}
+	p := problem.Problem{Kind: problem.KindUndecided, Subject: "the vantages", Since: out[0].Since, Next: "rota get vantages"}
 	for _, x := range out {
 		p.Since = rota.Later(x.Since, p.Since)
 	}
-	p.addCause(sentence("failover has stopped: " + votesText(vs, "but")))
-	p.addCause("No vote comes from " + humanize.Names(names, maxNamed) + ".")
+	p.AddCause(sentence("failover has stopped: " + votesText(vs, "but")))
+	p.AddCause("No vote comes from " + humanize.Names(names, maxNamed) + ".")
 	if len(out) == 1 {
 		p.Vantage = out[0].Vantage
 	}
-	return []Problem{p}
+	return []problem.Problem{p}
 }
 
 // votesText compares the votes that count with the quorum, such as "rota receives 1 of 3 votes, but needs 2 …".
@@ -259,11 +260,11 @@ func (in *situation) freezeProblems() []Finding {
 		if f == nil {
 			return
 		}
-		p := Problem{Kind: problemFrozen, Subject: subject, Node: node, Next: "rota thaw", Since: f.At, By: f.Actor}
-		p.addEffect(effect)
-		p.addText(more)
+		p := problem.Problem{Kind: problem.KindFrozen, Subject: subject, Node: node, Next: "rota thaw", Since: f.At, By: f.Actor}
+		p.AddEffect(effect)
+		p.AddText(more)
 		if f.Reason != "" {
-			p.addText("Reason: “" + f.Reason + "”.")
+			p.AddText("Reason: “" + f.Reason + "”.")
 		}
 		out = append(out, Finding{Problem: p})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -34,7 +35,7 @@ func (in *situation) publisherProblems() []Finding {
 				}
 				out = append(out, held)
 			}
-			if z.State != "failing" {
+			if z.State != ZoneFailing {
 				if z.Damage != "" {
 					out = append(out, damageProblem(p.Publisher, z))
 				}
@@ -56,20 +57,20 @@ func (in *situation) publisherProblems() []Finding {
 // damageProblem is a write that has damaged a name. It was repaired, but the next write may do the same.
 func damageProblem(publisher string, z *PublishedZone) Finding {
 	subject := publisher + " " + z.Zone.Short()
-	p := Problem{Kind: problemFailing, Publisher: publisher, Subject: subject, Zone: z.Zone.Short(), Since: z.Damaged}
+	p := problem.Problem{Kind: problem.KindFailing, Publisher: publisher, Subject: subject, Zone: z.Zone.Short(), Since: z.Damaged}
 	p.Zones, p.Next, p.Ends = []string{p.Zone}, applyCommand(publisher, p.Zone), true
-	p.addCause(z.Damage + ".")
+	p.AddCause(z.Damage + ".")
 	return Finding{Problem: p}
 }
 
 // isHeld reports whether a change waits for too long, or for a person. While a change that was released is written, the state is still held, but nothing is.
 func isHeld(now time.Time, z *PublishedZone) bool {
-	return z.State == "held" && len(z.Held) > 0 || slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return now.Sub(h.Since) > restartTime })
+	return z.State == ZoneHeld && len(z.Held) > 0 || slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return now.Sub(h.Since) > problem.RestartTime })
 }
 
 func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Finding {
 	var names []string
-	p := Problem{Kind: problemFailing, Publisher: publisher, Next: "rota get publishers", Services: refusedServices(in.state, zones)}
+	p := problem.Problem{Kind: problem.KindFailing, Publisher: publisher, Next: "rota get publishers", Services: refusedServices(in.state, zones)}
 	for _, z := range zones {
 		if z.Zone != "" {
 			names = append(names, z.Zone.Short())
@@ -89,15 +90,15 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Fi
 	}
 	why := strings.TrimSuffix(strings.TrimPrefix(zones[0].Error, zones[0].Zone.Short()+": "), ".")
 	what, rest := "", ""
-	if only := ShortNames(zones[0].Names); len(zones) == 1 && len(only) > 0 {
+	if only := rota.ShortNames(zones[0].Names); len(zones) == 1 && len(only) > 0 {
 		if len(only) == 1 {
 			why = strings.TrimPrefix(why, only[0]+": ")
 		}
 		what, rest = " "+humanize.Names(only, maxNamed), " rota still updates the other names of the zone."
 	}
-	return Finding{Problem: p, About: about, writeError: "rota cannot write" + what + " to the DNS: " + why + ".", write: func(p *Problem) {
-		p.addCause("It cannot write" + what + ": " + why + ".")
-		p.addEffect(staleRecords(in.state, zones) + rest)
+	return Finding{Problem: p, About: about, writeError: "rota cannot write" + what + " to the DNS: " + why + ".", write: func(p *problem.Problem) {
+		p.AddCause("It cannot write" + what + ": " + why + ".")
+		p.AddEffect(staleRecords(in.state, zones) + rest)
 	}}
 }
 
@@ -150,7 +151,7 @@ func staleRecords(st *state.State, zones []*PublishedZone) string {
 // heldProblem returns the removals that a safety limit delays in a zone: the limit is one cause, whatever the number of names.
 func (in *situation) heldProblem(publisher string, z *PublishedZone) Finding {
 	zone := shortName(z.Zone)
-	p := Problem{Kind: problemHeld, Publisher: publisher, Zone: zone, Subject: strings.TrimSuffix(publisher+" "+zone, " "), Next: "rota plan"}
+	p := problem.Problem{Kind: problem.KindHeld, Publisher: publisher, Zone: zone, Subject: strings.TrimSuffix(publisher+" "+zone, " "), Next: "rota plan"}
 	var names []string
 	for _, h := range z.Held {
 		names = append(names, h.Change.Key().Name.Short())
@@ -164,7 +165,7 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) Finding {
 	if zone != "" {
 		p.Zones = []string{zone}
 	}
-	return Finding{Problem: p, About: []string{strings.TrimSpace(publisher + " " + zone)}, write: func(p *Problem) {
+	return Finding{Problem: p, About: []string{strings.TrimSpace(publisher + " " + zone)}, write: func(p *problem.Problem) {
 		var data []string
 		for _, h := range z.Held {
 			data = append(data, h.Change.Removed()...)
@@ -174,14 +175,14 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) Finding {
 			what = "Removing " + humanize.Names(humanize.Distinct(data), maxNamed) + " from "
 		}
 		why, _, _ := strings.Cut(z.Held[0].Why, "; ")
-		p.addCause(fmt.Sprintf("%s%s is on hold: %s.", what, humanize.Names(names, maxNamed), why))
-		p.addEffect("Until the change is written, the old records stay in the DNS.")
+		p.AddCause(fmt.Sprintf("%s%s is on hold: %s.", what, humanize.Names(names, maxNamed), why))
+		p.AddEffect("Until the change is written, the old records stay in the DNS.")
 		if first := z.Held[0].Change.Key(); z.Unproven[first] && in.view.newEndpointsAreOverdue(first.Name) {
-			p.addAdvice(sentence(useAnywayText("rota apply --force")))
+			p.AddAdvice(sentence(useAnywayText("rota apply --force")))
 		}
 		if r := in.removedBy(z.Held[0].Change); r != nil && r.Event.Kind == state.EventSpec {
 			p.By = in.person(r.Event.Actor)
-			p.addCause(cmp.Or(p.By, "Somebody") + " edited the configuration.")
+			p.AddCause(cmp.Or(p.By, "Somebody") + " edited the configuration.")
 		}
 	}}
 }
@@ -265,9 +266,9 @@ func (in *situation) nameServerProblems() []Finding {
 	var out []Finding
 	for _, k := range order {
 		s := found[k]
-		p := Problem{Kind: problemDiffers, Publisher: s.publisher, Subject: humanize.Names(s.zones, maxNamed), Zones: s.zones, Since: s.Since, Next: "rota get zones"}
+		p := problem.Problem{Kind: problem.KindDiffers, Publisher: s.publisher, Subject: humanize.Names(s.zones, maxNamed), Zones: s.zones, Since: s.Since, Next: "rota get zones"}
 		if k.unresolvable {
-			p.Level, p.Scope = LevelOutage, ScopeZones
+			p.Level, p.Scope = problem.LevelOutage, problem.ScopeZones
 		}
 		if len(s.zones) == 1 {
 			p.Zone = s.zones[0]
@@ -295,9 +296,9 @@ func (in *situation) nameServerProblems() []Finding {
 		if s.Server == "" {
 			text = strings.ToUpper(text[:1]) + text[1:]
 		}
-		p.addCause(text + ".")
+		p.AddCause(text + ".")
 		if s.Advice != "" {
-			p.addAdvice(sentence(s.Advice))
+			p.AddAdvice(sentence(s.Advice))
 		}
 		about := make([]string, len(s.zones))
 		for i, z := range s.zones {
@@ -306,7 +307,7 @@ func (in *situation) nameServerProblems() []Finding {
 		isSymptom := !s.isPublic && !k.unresolvable && in.publishers.failsEverywhere(s.publisher)
 		f := Finding{Problem: p, About: about, OnlyContinues: isSymptom, server: s.Server}
 		if k.unresolvable {
-			f.Gets = GetsNothing
+			f.Gets = problem.GetsNothing
 		}
 		out = append(out, f)
 	}
@@ -314,8 +315,8 @@ func (in *situation) nameServerProblems() []Finding {
 		if slices.ContainsFunc(d.Publishers, func(p string) bool { return in.publishers.writesNot(p, d.Service) }) {
 			continue
 		}
-		p := Problem{Kind: problemDiffers, Subject: d.Service, Service: d.Service, Since: d.Since, Next: "rota get publishers"}
-		p.addCause(sentence(strings.TrimSuffix(d.Text, ".")))
+		p := problem.Problem{Kind: problem.KindDiffers, Subject: d.Service, Service: d.Service, Since: d.Since, Next: "rota get publishers"}
+		p.AddCause(sentence(strings.TrimSuffix(d.Text, ".")))
 		out = append(out, Finding{Problem: p})
 	}
 	return out
@@ -359,10 +360,10 @@ func signatureProblems(signed dnssec.SignedZones, now time.Time) []Finding {
 	if len(zones) == 0 {
 		return nil
 	}
-	p := Problem{Kind: problemNode, Scope: ScopeZones, Subject: "the cluster", Zones: zones, Since: first.Add(-signatureWarning), Next: "rota cluster status"}
+	p := problem.Problem{Kind: problem.KindNode, Scope: problem.ScopeZones, Subject: "the cluster", Zones: zones, Since: first.Add(-signatureWarning), Next: "rota cluster status"}
 	p.Publisher = rota.Embedded // another DNS with the same zone has its own signatures
-	p.addCause("The signatures of " + humanize.Names(zones, maxNamed) + " are not renewed: there is no leader, or a clock is wrong.")
-	p.addEffect("Each node renews its own signatures, but the signatures on secondary name servers are valid only until " + first.Format(time.DateOnly) + ".")
+	p.AddCause("The signatures of " + humanize.Names(zones, maxNamed) + " are not renewed: there is no leader, or a clock is wrong.")
+	p.AddEffect("Each node renews its own signatures, but the signatures on secondary name servers are valid only until " + first.Format(time.DateOnly) + ".")
 	return []Finding{{Problem: p, TroubleKind: rota.TroubleSignatures}}
 }
 
@@ -393,20 +394,20 @@ func isHarmful(c rota.ForeignChange) bool { return len(c.BroughtBack) > 0 || c.I
 
 func (in *situation) foreignProblem(publisher string, z *PublishedZone) Finding {
 	zone := z.Zone.Short()
-	p := Problem{
-		Kind: problemOverwritten, Subject: publisher + " " + zone, Publisher: publisher, Zone: zone, Zones: []string{zone},
+	p := problem.Problem{
+		Kind: problem.KindOverwritten, Subject: publisher + " " + zone, Publisher: publisher, Zone: zone, Zones: []string{zone},
 		Next: applyCommand(publisher, zone), Ends: true,
 	}
 	changes := immutable.Filter(z.Foreign, isHarmful)
 	if len(changes) == 0 {
 		changes = z.Foreign
-		p.Level = LevelNote
+		p.Level = problem.LevelNote
 	}
 	var names, broughtBack []string
 	p.Since = changes[0].First
 	for i, c := range changes {
 		if i < maxForeignDescribed {
-			p.addCause(foreignChangeText(c))
+			p.AddCause(foreignChangeText(c))
 		}
 		if c.First.Before(p.Since) {
 			p.Since = c.First
@@ -418,24 +419,24 @@ func (in *situation) foreignProblem(publisher string, z *PublishedZone) Finding 
 		}
 	}
 	if more := len(changes) - maxForeignDescribed; more > 0 {
-		p.addCause("It has also changed " + humanize.Count(more, "other record set") + ".")
+		p.AddCause("It has also changed " + humanize.Count(more, "other record set") + ".")
 	}
 	p.Services = humanize.Distinct(p.Services)
 	if len(broughtBack) > 0 {
 		addresses := humanize.Names(humanize.Distinct(broughtBack), maxNamed)
-		p.addEffect("Until rota undid the change, clients got " + addresses + ", which rota had taken out.")
+		p.AddEffect("Until rota undid the change, clients got " + addresses + ", which rota had taken out.")
 		if ttl := longestTTL(changes); ttl > 0 {
-			p.addText("Resolvers may keep that answer for " + humanize.Span(ttl) + ".")
+			p.AddText("Resolvers may keep that answer for " + humanize.Span(ttl) + ".")
 		}
 	} else {
-		p.addEffect("rota has restored its records.")
+		p.AddEffect("rota has restored its records.")
 	}
-	p.addAdvice("Stop the other writer, or exclude rota's names there. " +
+	p.AddAdvice("Stop the other writer, or exclude rota's names there. " +
 		"It is usually a dynamic DNS client such as ddclient, or Terraform, octoDNS or DNSControl.")
 	slices.Sort(names)
 	title := func() string { return "another program overwrites " + humanize.Names(slices.Compact(names), 2) }
 	f := Finding{Problem: p, title: title, undone: in.undoneOutages(z)}
-	if p.Level == LevelNote {
+	if p.Level == problem.LevelNote {
 		// The note has an identity of its own. Otherwise it would keep an earlier warning of the zone open, and
 		// receivers would not be told of the next warning.
 		f.OnlyContinues, f.About = true, []string{p.Subject + " (single change)"}
@@ -491,7 +492,7 @@ func foreignChangeText(c rota.ForeignChange) string {
 // foreignTroubles tells the other nodes of the first zone with a harmful foreign change.
 func (in *situation) foreignTroubles() []rota.Trouble {
 	for _, f := range in.foreignProblems() {
-		if f.Level != LevelNote {
+		if f.Level != problem.LevelNote {
 			return []rota.Trouble{{Kind: rota.TroubleOverwritten, Cause: f.Title(), Advice: "when it has stopped, `" + f.Next + "` ends this warning"}}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -18,7 +19,7 @@ func TestSingleForeignChangeIsToldToNobody(t *testing.T) {
 		return findingOf(x, "overwritten")
 	}
 	note := after(1)
-	if note.Level != status.LevelNote || !note.OnlyContinues {
+	if note.Level != problem.LevelNote || !note.OnlyContinues {
 		t.Errorf("a single change: level %s, muted %v", note.Level, note.OnlyContinues)
 	}
 	for _, warning := range []*status.Finding{after(2), after(1, "203.0.113.9")} {

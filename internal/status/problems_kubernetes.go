@@ -8,6 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -44,7 +45,7 @@ func (in *situation) routeProblems(services iter.Seq[*rota.Service]) []Finding {
 		cause := fmt.Sprint(addresses, t.standbyServes())
 		g := byCause[cause]
 		if g == nil {
-			g = &unroutedGroup{troubleGroup{kind: problemDegraded}, addresses}
+			g = &unroutedGroup{troubleGroup{kind: problem.KindDegraded}, addresses}
 			groups, byCause[cause] = append(groups, g), g
 		}
 		g.services = append(g.services, t)
@@ -82,13 +83,13 @@ func isUnrouted(e *rota.Endpoint, m *selection.Candidate) bool {
 
 func (in *situation) routeProblem(g *unroutedGroup) Finding {
 	names := g.names(in.state)
-	p := Problem{Kind: g.kind, Subject: g.subject(), Services: names, Since: g.since, Next: "rota explain " + text.ShellWord(names[0])}
+	p := problem.Problem{Kind: g.kind, Subject: g.subject(), Services: names, Since: g.since, Next: "rota explain " + text.ShellWord(names[0])}
 	if len(names) == 1 {
 		p.Service, p.Services = names[0], nil
 	}
-	p.addCause("No working route serves " + humanize.Names(names, maxNamed) + " at " + humanize.Names(g.addresses, maxNamed) + ".")
-	p.addEffect(sentence(in.othersText(&g.troubleGroup)))
-	p.addAdvice("Repair the route or its listener; " + warningEventsCommand + " shows the cause.")
+	p.AddCause("No working route serves " + humanize.Names(names, maxNamed) + " at " + humanize.Names(g.addresses, maxNamed) + ".")
+	p.AddEffect(sentence(in.othersText(&g.troubleGroup)))
+	p.AddAdvice("Repair the route or its listener; " + warningEventsCommand + " shows the cause.")
 	// A new route needs some seconds to be accepted, so a short gap is told to nobody.
 	f := Finding{Problem: p, About: names, patience: new(FailoverAfter)}
 	f.title = func() string { return in.failoverTitle(&g.troubleGroup) }
@@ -146,18 +147,18 @@ func (in *situation) servesAnyPlace(svc *rota.Service, e *rota.Endpoint) bool {
 }
 
 func missingRootProblem(names []string, addresses string, isServed bool) Finding {
-	p := Problem{Kind: problemUnrouted, Subject: someOf(names, len(names)), Services: names}
+	p := problem.Problem{Kind: problem.KindUnrouted, Subject: someOf(names, len(names)), Services: names}
 	p.Next = "rota explain " + text.ShellWord(names[0])
 	if len(names) == 1 {
 		p.Service, p.Services = names[0], nil
 	}
-	p.addCause("No route serves / of " + humanize.Names(names, maxNamed) + " at " + addresses + ", although another address has such a route.")
+	p.AddCause("No route serves / of " + humanize.Names(names, maxNamed) + " at " + addresses + ", although another address has such a route.")
 	if isServed {
-		p.addEffect("Clients are sent there and may get errors, which no check would notice.")
+		p.AddEffect("Clients are sent there and may get errors, which no check would notice.")
 	} else {
-		p.Level = LevelNote
-		p.addEffect("rota sends no clients there now.")
+		p.Level = problem.LevelNote
+		p.AddEffect("rota sends no clients there now.")
 	}
-	p.addAdvice(sentence(readiness.CureForRoot) + " If the cluster must serve /, restore that route too.")
+	p.AddAdvice(sentence(readiness.CureForRoot) + " If the cluster must serve /, restore that route too.")
 	return Finding{Problem: p, About: names, OnlyContinues: !isServed}
 }

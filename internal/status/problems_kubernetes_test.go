@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -59,11 +60,11 @@ func TestAddressWithoutRouteForRoot(t *testing.T) {
 		name     string
 		endpoint int
 		drained  bool
-		want     status.Level
+		want     problem.Level
 	}{
-		{name: "clients get it", want: status.LevelWarning},
-		{name: "it is the standby", endpoint: 1, want: status.LevelNote},
-		{name: "a person has drained it", drained: true, want: status.LevelNote},
+		{name: "clients get it", want: problem.LevelWarning},
+		{name: "it is the standby", endpoint: 1, want: problem.LevelNote},
+		{name: "a person has drained it", drained: true, want: problem.LevelNote},
 	} {
 		x := statustest.Newest(t)
 		x.Edit(time.Minute, func(api *rota.Service, _ *rota.Spec) {
@@ -76,7 +77,7 @@ func TestAddressWithoutRouteForRoot(t *testing.T) {
 		}
 		f := findingOf(x, "unrouted")
 		statustest.Mentions(t, f.Complete().Text, "No route serves /", "HTTP check of a path that this cluster must serve", "not for an outage page")
-		if f.Level != c.want || f.OnlyContinues != (c.want == status.LevelNote) || f.Patience() != 3*time.Minute {
+		if f.Level != c.want || f.OnlyContinues != (c.want == problem.LevelNote) || f.Patience() != 3*time.Minute {
 			t.Errorf("%s: level %s, muted %v, patience %v", c.name, f.Level, f.OnlyContinues, f.Patience())
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -29,12 +30,12 @@ func (in *situation) geoIPProblems() []Finding {
 		return nil
 	}
 	const unlocated = "This node cannot tell which country a client is in. A client therefore gets the default answer, unless its network is listed for a site."
-	p := Problem{Kind: problemNode, Subject: in.cluster.Node, Node: in.cluster.Node, OnlyPlace: true}
+	p := problem.Problem{Kind: problem.KindNode, Subject: in.cluster.Node, Node: in.cluster.Node, OnlyPlace: true}
 	switch db := in.cluster.GeoIP; {
 	case db == nil && in.hasNameServer && servesAreas(in.state.Catalog().SiteMap()):
-		p.addCause("It has no GeoIP database, but some sites are configured to serve countries or continents.")
-		p.addEffect(unlocated)
-		p.addAdvice("Set dns.geoip in its configuration.")
+		p.AddCause("It has no GeoIP database, but some sites are configured to serve countries or continents.")
+		p.AddEffect(unlocated)
+		p.AddAdvice("Set dns.geoip in its configuration.")
 	case db == nil:
 		return nil
 	case db.Error != "":
@@ -42,13 +43,13 @@ func (in *situation) geoIPProblems() []Finding {
 		if db.Hash == "" {
 			meanwhile = unlocated
 		}
-		p.addCause("It cannot use its GeoIP database: " + db.Error + ".")
-		p.addEffect(meanwhile)
-		p.addAdvice("rota reloads the database whenever the file changes.")
+		p.AddCause("It cannot use its GeoIP database: " + db.Error + ".")
+		p.AddEffect(meanwhile)
+		p.AddAdvice("rota reloads the database whenever the file changes.")
 	case !db.Built.IsZero() && in.now.After(db.Built.AddDate(0, 0, maxGeoIPDays)):
-		p.addCause(fmt.Sprintf("Its GeoIP database was built on %s, more than %d days ago.", db.Built.UTC().Format(time.DateOnly), maxGeoIPDays))
-		p.addEffect("Clients in networks that have moved since then may be sent to a more distant site.")
-		p.addAdvice("Replace " + db.Path + "; no reload is needed.")
+		p.AddCause(fmt.Sprintf("Its GeoIP database was built on %s, more than %d days ago.", db.Built.UTC().Format(time.DateOnly), maxGeoIPDays))
+		p.AddEffect("Clients in networks that have moved since then may be sent to a more distant site.")
+		p.AddAdvice("Replace " + db.Path + "; no reload is needed.")
 	default:
 		return nil
 	}
@@ -63,10 +64,10 @@ func (in *situation) siteVantageProblems() []Finding {
 			return !slices.ContainsFunc(in.vantages.Items, func(v VantageView) bool { return v.Vantage == name })
 		})
 		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
-			p := Problem{Kind: problemNode, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true}
-			p.addCause(fmt.Sprintf("It has %s with a vote, and needs %d.", humanize.Count(voters, "vantage"), rota.MinRegionVantages))
-			p.addEffect("As a result, rota cannot detect an outage that affects only this site's clients, and will not send them elsewhere.")
-			p.addAdvice(fmt.Sprintf("Add %s to the cluster, or correct sites.%s.vantages.", humanize.Names(unknown, maxNamed), site.Name))
+			p := problem.Problem{Kind: problem.KindNode, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true}
+			p.AddCause(fmt.Sprintf("It has %s with a vote, and needs %d.", humanize.Count(voters, "vantage"), rota.MinRegionVantages))
+			p.AddEffect("As a result, rota cannot detect an outage that affects only this site's clients, and will not send them elsewhere.")
+			p.AddAdvice(fmt.Sprintf("Add %s to the cluster, or correct sites.%s.vantages.", humanize.Names(unknown, maxNamed), site.Name))
 			out = append(out, Finding{Problem: p, TroubleKind: rota.TroubleSiteVantages})
 		}
 	}
@@ -150,16 +151,16 @@ func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []Finding {
 	var out []Finding
 	for subject, x := range pairs {
 		b, name := &x.path, x.of.Name.Short()
-		p := Problem{Kind: problemUnreachable, Subject: subject, Services: slices.Compact(x.services), Next: "rota explain " + text.ShellWord(name)}
+		p := problem.Problem{Kind: problem.KindUnreachable, Subject: subject, Services: slices.Compact(x.services), Next: "rota explain " + text.ShellWord(name)}
 		if b.inUse {
-			p.Level = LevelOutage
+			p.Level = problem.LevelOutage
 		}
 		for _, vote := range b.verdict.Votes {
 			if vote.Status == rota.Down && slices.Contains(b.from.Vantages, vote.Vantage) {
 				p.Since = rota.Later(vote.Since, p.Since)
 			}
 		}
-		out = append(out, Finding{Problem: p, write: func(p *Problem) {
+		out = append(out, Finding{Problem: p, write: func(p *problem.Problem) {
 			get := getOrShouldGet(in.view.isWritten(x.of)) + " " + sitesText(sitesIn(x.of, in.state.RecordsFor(x.of.Name, b.place)))
 			if b.inUse {
 				get = "still get " + answeredAs(b.to)
@@ -168,20 +169,20 @@ func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []Finding {
 				get = "may " + get
 			}
 			in.view.writePath(p, b)
-			p.addEffect(fmt.Sprintf("For %s, %s %s.", name, clientsOf(in.state.Catalog().SiteMap(), []rota.Place{b.place}), get))
-			p.addServices()
+			p.AddEffect(fmt.Sprintf("For %s, %s %s.", name, clientsOf(in.state.Catalog().SiteMap(), []rota.Place{b.place}), get))
+			addServices(p)
 		}})
 	}
 	return out
 }
 
 // writePath says why a path counts as broken.
-func (v *evidence) writePath(p *Problem, b *brokenPath) {
+func (v *evidence) writePath(p *problem.Problem, b *brokenPath) {
 	votes := v.votes(b.verdict.Target)
 	seen := v.sight(b.to, b.verdict, votes)
 	if !v.HasAllReports {
-		p.addCause("At the last verdict, " + seen.sentence() + ".")
-		p.addText(fmt.Sprintf("The nodes and agents of site %s may have stopped reporting, or their results may have changed. This node cannot tell, because %s.", b.from.Name, v.unknownReason()))
+		p.AddCause("At the last verdict, " + seen.sentence() + ".")
+		p.AddText(fmt.Sprintf("The nodes and agents of site %s may have stopped reporting, or their results may have changed. This node cannot tell, because %s.", b.from.Name, v.unknownReason()))
 		return
 	}
 	by := map[rota.Status][]string{}
@@ -190,18 +191,18 @@ func (v *evidence) writePath(p *Problem, b *brokenPath) {
 		by[x.Status] = append(by[x.Status], x.Vantage)
 	}
 	if len(by[rota.Down]) > 0 {
-		p.addCause(sentence(b.String()))
-		p.addCause(seen.sentence() + ".")
+		p.AddCause(sentence(b.String()))
+		p.AddCause(seen.sentence() + ".")
 	} else {
-		p.addCause(fmt.Sprintf("The nodes and agents that run the checks for site %s could not reach %s.", b.from.Name, b.target()))
+		p.AddCause(fmt.Sprintf("The nodes and agents that run the checks for site %s could not reach %s.", b.from.Name, b.target()))
 		if up := by[rota.Up]; len(up) > 0 {
-			p.addText(fmt.Sprintf("%s %s it up again.", humanize.Names(up, maxNamed), verb("find", len(up) > 1)))
+			p.AddText(fmt.Sprintf("%s %s it up again.", humanize.Names(up, maxNamed), verb("find", len(up) > 1)))
 		}
 	}
 	if silent := by[rota.Unknown]; len(silent) > 0 && len(by[rota.Down]) <= len(votes)/2 {
 		names := humanize.Names(silent, maxNamed)
-		p.addCause("No vote comes from " + names + ", so the clients cannot move back.")
-		p.addAdvice(fmt.Sprintf("Bring %s back (see `rota get vantages`), or change sites.%s.vantages and reload.", names, b.from.Name))
+		p.AddCause("No vote comes from " + names + ", so the clients cannot move back.")
+		p.AddAdvice(fmt.Sprintf("Bring %s back (see `rota get vantages`), or change sites.%s.vantages and reload.", names, b.from.Name))
 	}
 }
 

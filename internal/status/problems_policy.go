@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -34,26 +35,26 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 			out = append(out, returnedProblem(in.view, svc, at))
 		}
 		name := svc.Name.Short()
-		p := Problem{Subject: name, Service: name, Next: "rota explain " + text.ShellWord(name)}
+		p := problem.Problem{Subject: name, Service: name, Next: "rota explain " + text.ShellWord(name)}
 		switch health, _ := in.state.CountEndpoints(svc, in.now); {
 		case len(explain.HeldSurplus(svc, sel)) > 0:
-			p.Kind, p.Since = problemUnexpected, waitsSince(in.state, svc)
-			p.addCause("Both the former main server and the standby pass the checks as the primary.")
-			p.addCause(sentence(unexpectedNote(svc, sel)))
-			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
-			p.addAdvice(heldSurplusAdvice)
+			p.Kind, p.Since = problem.KindUnexpected, waitsSince(in.state, svc)
+			p.AddCause("Both the former main server and the standby pass the checks as the primary.")
+			p.AddCause(sentence(unexpectedNote(svc, sel)))
+			p.AddEffect(sentence(clientsGetText(in.view, svc.Name)))
+			p.AddAdvice(heldSurplusAdvice)
 		case len(sel.Unexpected()) > 0:
-			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, selection.CauseUnexpected)
-			p.addCause(sentence(unexpectedNote(svc, sel)))
-			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
-			p.addAdvice("If only one of these servers should accept writes, check all of them now.")
+			p.Kind, p.Since = problem.KindUnexpected, upSince(in.state, svc, sel, selection.CauseUnexpected)
+			p.AddCause(sentence(unexpectedNote(svc, sel)))
+			p.AddEffect(sentence(clientsGetText(in.view, svc.Name)))
+			p.AddAdvice("If only one of these servers should accept writes, check all of them now.")
 			if svc.Policy.HasOnePrimary() {
-				p.addAdvice(secondPrimaryAdvice)
+				p.AddAdvice(secondPrimaryAdvice)
 			}
 		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
-			p.Kind, p.Since = problemDegraded, sel.At
-			p.addCause(fmt.Sprintf("It has too few endpoints for expect_up: %d.", svc.Policy.ExpectUp))
-			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
+			p.Kind, p.Since = problem.KindDegraded, sel.At
+			p.AddCause(fmt.Sprintf("It has too few endpoints for expect_up: %d.", svc.Policy.ExpectUp))
+			p.AddEffect(sentence(clientsGetText(in.view, svc.Name)))
 		default:
 			continue
 		}
@@ -104,7 +105,7 @@ func clientsGetText(v *View, n rota.Name) string {
 
 // unexpectedNote says which endpoints are up beyond expect_up, or is empty.
 func unexpectedNote(svc *rota.Service, sel *selection.Selection) string {
-	extra := stringsOf(Surplus(svc, sel))
+	extra := humanize.Strings(Surplus(svc, sel))
 	if len(extra) == 0 {
 		return ""
 	}

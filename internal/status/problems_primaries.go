@@ -18,7 +18,7 @@ const secondPrimaryAdvice = "Unless you have just promoted the server that is le
 
 // heldBackText says which servers rota holds back, as a clause.
 func heldBackText(sel *selection.Selection) string {
-	return "rota holds back the second primary " + humanize.Names(stringsOf(sel.HeldBack()), maxNamed)
+	return "rota holds back the second primary " + humanize.Names(humanize.Strings(sel.HeldBack()), maxNamed)
 }
 
 // heldBackAdvice says why a second primary gets no clients, and names both ways to end the outage.

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -22,7 +23,7 @@ type serviceTrouble struct {
 	sel      *selection.Selection
 	dead     *deadAnswer // nil: clients get no endpoint that fails its checks
 	panicked placePanic
-	level    Level
+	level    problem.Level
 
 	served     Served // without the fields of View.withReading
 	allStalled bool   // no DNS follows rota's answer, so served judges their last readings
@@ -59,9 +60,9 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 			continue
 		}
 		t.level = t.levelOf(kind)
-		if kind == problemHeld {
+		if kind == problem.KindHeld {
 			since = rota.Later(in.view.lastFailure(c.Service), since)
-			t.level = waitLevel(since, in.now, restartTime)
+			t.level = waitLevel(since, in.now, problem.RestartTime)
 		}
 		cause := t.cause(kind)
 		if cause != "" {
@@ -72,7 +73,7 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 		}
 		g := byCause[cause]
 		if g == nil {
-			g = &troubleGroup{kind: kind, lostSite: kind == problemDegraded && t.onlySitesLost() && !t.served.IsLastResort()}
+			g = &troubleGroup{kind: kind, lostSite: kind == problem.KindDegraded && t.onlySitesLost() && !t.served.IsLastResort()}
 			groups = append(groups, g)
 		}
 		if cause != "" {
@@ -94,8 +95,8 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 	}
 	t := &g.services[0]
 	name := t.Name.Short()
-	p := Problem{Kind: g.kind, Level: t.level, Subject: name, Service: name, Since: g.since, Next: "rota explain " + text.ShellWord(name)}
-	if g.kind == problemDown && t.sel != nil && t.sel.LostFamily() != "" {
+	p := problem.Problem{Kind: g.kind, Level: t.level, Subject: name, Service: name, Since: g.since, Next: "rota explain " + text.ShellWord(name)}
+	if g.kind == problem.KindDown && t.sel != nil && t.sel.LostFamily() != "" {
 		p.Subject += " over " + t.sel.LostFamily()
 	}
 	if t.dead != nil {
@@ -103,10 +104,10 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 	}
 	f := Finding{
 		Problem: p, group: g, About: []string{name}, LostSite: g.lostSite,
-		inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) },
+		inDNS: t.dead != nil && t.dead.inDNS, write: func(p *problem.Problem) { in.writeService(p, t) },
 	}
 	f.setServed(in.view, g)
-	if g.kind == problemHeld {
+	if g.kind == problem.KindHeld {
 		f.markAsWait(t.level)
 	}
 	return f
@@ -183,37 +184,37 @@ func (v *evidence) countEndpoints(t *serviceTrouble) {
 }
 
 // judge returns the kind of the problem and since when there is one; an empty kind: there is none.
-func (t *serviceTrouble) judge() (kind string, since time.Time) {
+func (t *serviceTrouble) judge() (kind problem.Kind, since time.Time) {
 	sel := t.sel
 	switch {
 	case sel == nil:
-		return problemWarmup, time.Time{}
+		return problem.KindWarmup, time.Time{}
 	case !sel.DisabledSince.IsZero() && t.dead == nil:
 		return "", time.Time{}
 	case len(t.Endpoints) == 0:
-		return problemDown, sel.At
+		return problem.KindDown, sel.At
 	case len(sel.Replaced()) > 0 && t.dead == nil && (len(t.failing) > 0 || t.failsOnTrial):
-		return problemHeld, rota.Later(sel.At, t.since)
+		return problem.KindHeld, rota.Later(sel.At, t.since)
 	case t.hasRecovered && t.dead == nil && t.served.Gets.IsOutage():
-		return problemDown, sel.At
-	case t.hasNoneToChoose() && t.served.Gets == GetsNothing && !t.hasRecovered:
-		return problemDown, t.since
+		return problem.KindDown, sel.At
+	case t.hasNoneToChoose() && t.served.Gets == problem.GetsNothing && !t.hasRecovered:
+		return problem.KindDown, t.since
 	case t.hasNoneToChoose() && !t.served.Gets.IsOutage(): // for example, a drained server has the clients
-		return problemDegraded, t.since
+		return problem.KindDegraded, t.since
 	}
 	switch p := sel.Panic(); {
 	case p != nil && sel.DisabledSince.IsZero() && !t.hasRecovered:
-		return problemPanic, p.Since
+		return problem.KindPanic, p.Since
 	case t.dead != nil:
-		return problemDead, t.dead.since
+		return problem.KindDead, t.dead.since
 	case sel.LostFamily() != "":
-		return problemDown, t.since
+		return problem.KindDown, t.since
 	case len(t.failing) > 0:
-		return problemDegraded, t.since
+		return problem.KindDegraded, t.since
 	case len(t.waiting) > 0 && len(sel.Replaced()) > 0: // the answer is older than the edit, so its time would mislead
-		return problemWarmup, time.Time{}
+		return problem.KindWarmup, time.Time{}
 	case len(t.waiting) > 0:
-		return problemWarmup, sel.At
+		return problem.KindWarmup, sel.At
 	}
 	return "", time.Time{}
 }
@@ -224,103 +225,103 @@ func (t *serviceTrouble) hasNoneToChoose() bool {
 }
 
 // levelOf returns the level of the service's problem. Only what clients get makes it an outage.
-func (t *serviceTrouble) levelOf(kind string) Level {
-	isAsWanted := kind == problemPanic && t.dead == nil && len(t.taken) == len(t.Endpoints) // such as a fallback for a maintenance
+func (t *serviceTrouble) levelOf(kind problem.Kind) problem.Level {
+	isAsWanted := kind == problem.KindPanic && t.dead == nil && len(t.taken) == len(t.Endpoints) // such as a fallback for a maintenance
 	switch {
-	case t.served.Gets.IsOutage() && !isAsWanted && kind != problemWarmup:
-		return LevelOutage
-	case kind == problemWarmup && t.up == 0 && !t.failsOnTrial:
-		return LevelUnknown
+	case t.served.Gets.IsOutage() && !isAsWanted && kind != problem.KindWarmup:
+		return problem.LevelOutage
+	case kind == problem.KindWarmup && t.up == 0 && !t.failsOnTrial:
+		return problem.LevelUnknown
 	}
-	return LevelWarning
+	return problem.LevelWarning
 }
 
 // writeService puts the trouble of a service into words: who sees what, and what clients get.
-func (in *situation) writeService(p *Problem, t *serviceTrouble) {
+func (in *situation) writeService(p *problem.Problem, t *serviceTrouble) {
 	switch {
 	case t.sel == nil:
-		p.addCause("It has no answer yet.")
+		p.AddCause("It has no answer yet.")
 		return
 	case len(t.Endpoints) == 0:
 		in.writeEmpty(p, t)
 		return
-	case p.Kind == problemWarmup:
-		p.addCause(in.waitingText(t))
+	case p.Kind == problem.KindWarmup:
+		p.AddCause(in.waitingText(t))
 		if slices.Contains(t.Publish, rota.Embedded) {
-			p.addEffect(sentence(in.answer(t)))
+			p.AddEffect(sentence(in.answer(t)))
 		} else {
 			untouched := untouchedText(t.Service, in.state.Records(t.Name))
-			p.addEffect("Until the checks have a result, rota leaves " + untouched + " unchanged.")
+			p.AddEffect("Until the checks have a result, rota leaves " + untouched + " unchanged.")
 		}
 		return
-	case p.Kind == problemHeld:
+	case p.Kind == problem.KindHeld:
 		in.writeReplaced(p, *t)
 		return
 	}
 	if t.dead != nil {
-		p.addEffect("Clients " + t.dead.text() + ".")
+		p.AddEffect("Clients " + t.dead.text() + ".")
 	}
 	switch {
-	case p.Kind == problemDead:
-		p.addSights(in.view.deadSights(t.dead))
+	case p.Kind == problem.KindDead:
+		addSights(p, in.view.deadSights(t.dead))
 	case t.hasRecovered:
 		in.writeRecovered(p, t, sentence(in.answer(t)))
 	case len(t.failing) == 0 && len(t.sel.HeldBack()) > 0:
-		p.addCause("The primary is draining, and " + heldBackText(t.sel) + ", so " + in.answer(t) + ".")
+		p.AddCause("The primary is draining, and " + heldBackText(t.sel) + ", so " + in.answer(t) + ".")
 	case len(t.failing) == 0: // in panic because of what people, or the endpoints themselves, said
 		in.writeTakenOut(p, t)
 	default:
 		seen := in.view.sights(t.Name, t.failing)
-		p.addSights(seen)
+		addSights(p, seen)
 		in.addRepeated(p, t.failing)
-		p.addEffect(in.outcome(t, &seen[0]) + in.oldAnswerSentence(*t) + in.movedText(*t))
+		p.AddEffect(in.outcome(t, &seen[0]) + in.oldAnswerSentence(*t) + in.movedText(*t))
 		if len(t.taken) > 0 && !t.served.IsLastResort() {
-			p.addText("An override keeps " + humanize.Count(len(t.taken), "more endpoint") + " out of the answer.")
+			p.AddText("An override keeps " + humanize.Count(len(t.taken), "more endpoint") + " out of the answer.")
 		}
-		p.addText(in.expiredText(t))
+		p.AddText(in.expiredText(t))
 	}
-	p.addText(in.unmanagedText(p))
+	p.AddText(in.unmanagedText(p))
 	if t.dead == nil { // otherwise the advice about the dead address has it
-		p.addAdvice(in.view.promotionAdvice(t.Service, t.sel))
+		p.AddAdvice(in.view.promotionAdvice(t.Service, t.sel))
 	}
 	t.advise(in.view, p)
 }
 
 // writeEmpty describes a service without endpoints.
-func (in *situation) writeEmpty(p *Problem, t *serviceTrouble) {
+func (in *situation) writeEmpty(p *problem.Problem, t *serviceTrouble) {
 	if names := in.state.Resolved().Unresolved(t.Service); len(names) > 0 {
-		p.addCause("No address is known yet for " + humanize.Names(ShortNames(names), maxNamed) + ".")
+		p.AddCause("No address is known yet for " + humanize.Names(rota.ShortNames(names), maxNamed) + ".")
 	} else {
-		p.addCause("It has no endpoint.")
+		p.AddCause("It has no endpoint.")
 		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(in.state.Catalog().SourceOf(t.Name)+".")) {
-			p.addAdvice("`kubectl get events -n " + text.ShellWord(namespace) + "` shows the reason.")
+			p.AddAdvice("`kubectl get events -n " + text.ShellWord(namespace) + "` shows the reason.")
 		}
 	}
-	p.addEffect(sentence(in.answer(t)))
+	p.AddEffect(sentence(in.answer(t)))
 }
 
 // advise adds what helps against a broken route, a family that a host does not serve, dead addresses in the answer, and a panic.
-func (t *serviceTrouble) advise(v *View, p *Problem) {
-	p.addAdvice(t.familyAdvice())
+func (t *serviceTrouble) advise(v *View, p *problem.Problem) {
+	p.AddAdvice(t.familyAdvice())
 	lacksPods := func(e *rota.Endpoint) bool { return e.Conditions.Unready && e.ConditionsOf != rota.ConditionsOfTarget }
 	if slices.ContainsFunc(t.failing, lacksPods) {
-		p.addAdvice("If the pods are ready, " + warningEventsCommand + " shows what is wrong with the route.")
+		p.AddAdvice("If the pods are ready, " + warningEventsCommand + " shows what is wrong with the route.")
 	}
 	if len(t.sel.HeldBack()) > 0 { // Any other advice would lead the clients to old data without a warning.
-		p.addAdvice(v.heldBackAdvice(t.Service, t.sel))
+		p.AddAdvice(v.heldBackAdvice(t.Service, t.sel))
 		return
 	}
 	if t.dead != nil {
-		p.addAdvice(t.dead.advice)
+		p.AddAdvice(t.dead.advice)
 	}
 	key := selection.PanicKey(t.Service, t.panicked.sel)
-	if key == "" || p.Kind == problemDead || t.hasRecovered {
+	if key == "" || p.Kind == problem.KindDead || t.hasRecovered {
 		return
 	}
 	if t.dead == nil {
-		p.addAdvice("`" + selection.DrainDead(cmp.Or(p.Service, "*")) + "` ends the panic.")
+		p.AddAdvice("`" + selection.DrainDead(cmp.Or(p.Service, "*")) + "` ends the panic.")
 	}
-	p.addAdvice(sentence(key))
+	p.AddAdvice(sentence(key))
 }
 
 // familyAdvice names the key `family` if all addresses of one family of a host name fail while the other family works.
@@ -398,7 +399,7 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 	}
 	switch p := t.panicked.sel.Panic(); {
 	case t.hasRecovered:
-		return joinSentences(recoveredText, sentence(in.answer(t)))
+		return humanize.JoinSentences(recoveredText, sentence(in.answer(t)))
 	case t.served.IsLastResort():
 		return sentence(lastResortText(t.served.Drained, in.view.isWritten(t.Service)))
 	case t.allStalled && t.dead == nil:
@@ -511,12 +512,12 @@ func (t *serviceTrouble) answerText(records selection.Records, written bool) str
 }
 
 // writeTakenOut describes a panic because people took the endpoints out, or because these announced to drain.
-func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
+func (in *situation) writeTakenOut(p *problem.Problem, t *serviceTrouble) {
 	who := "Every endpoint is draining"
 	if len(t.taken) > 0 {
 		last := lastTaken(t.taken)
 		p.By = last.Author
-		who = last.Author + " took out the last endpoint" + inQuotes(last.Reason)
+		who = last.Author + " took out the last endpoint" + humanize.InQuotes(last.Reason)
 		if !last.IsConfigured() { // the key `state` has no time, and no command ends it
 			p.Since = last.Set
 			inThisService := *last
@@ -529,12 +530,12 @@ func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 		records = in.state.RecordsFor(t.Name, places[0])
 	}
 	answer := t.answerText(in.view.afterCuts(t.Service, records), in.view.isWritten(t.Service))
-	p.addCause(who + t.panicked.forWhom() + ", so " + answer + ".")
+	p.AddCause(who + t.panicked.forWhom() + ", so " + answer + ".")
 	if t.served.IsLastResort() {
-		p.addAdvice("Do not stop " + humanize.Names(t.served.Drained, maxNamed) + ".")
+		p.AddAdvice("Do not stop " + humanize.Names(t.served.Drained, maxNamed) + ".")
 	}
 	if len(t.alsoDown) > 0 {
-		p.addCause("The checks fail, too: " + in.view.sights(t.Name, t.alsoDown)[0].sentence() + ".")
+		p.AddCause("The checks fail, too: " + in.view.sights(t.Name, t.alsoDown)[0].sentence() + ".")
 	}
 	if len(t.alsoDown) == len(t.Endpoints) { // then the end of the overrides brings none back
 		p.Next = "rota explain " + text.ShellWord(t.Name.Short())
@@ -600,7 +601,7 @@ func (v *View) newEndpointsAreOverdue(n rota.Name) bool {
 		return false
 	}
 	failed := v.lastFailure(svc)
-	return !failed.IsZero() && waitLevel(rota.Later(sel.At, failed), v.Now, restartTime) != LevelNote
+	return !failed.IsZero() && waitLevel(rota.Later(sel.At, failed), v.Now, problem.RestartTime) != problem.LevelNote
 }
 
 // withoutReplacements returns a zone without the held changes that a problem of their service already reports.
@@ -623,11 +624,11 @@ func (in *situation) hasFailingReplacements(n rota.Name) bool {
 	}
 	t := in.view.examine(&serviceClass{Service: svc})
 	kind, _ := t.judge()
-	return kind == problemHeld
+	return kind == problem.KindHeld
 }
 
 // writeReplaced describes services whose addresses were all replaced by the same failing addresses.
-func (in *situation) writeReplaced(p *Problem, services ...serviceTrouble) {
+func (in *situation) writeReplaced(p *problem.Problem, services ...serviceTrouble) {
 	var seen []sight
 	for _, e := range slices.Concat(services[0].failing, services[0].waiting) {
 		if f := in.view.failure(services[0].Name, e); f != nil {
@@ -636,15 +637,15 @@ func (in *situation) writeReplaced(p *Problem, services ...serviceTrouble) {
 	}
 	var old []string
 	for i := range services {
-		old = append(old, stringsOf(services[i].sel.Replaced())...)
+		old = append(old, humanize.Strings(services[i].sel.Replaced())...)
 	}
-	p.addCause(sentence(replacedText(humanize.Distinct(old))))
-	p.addSights(groupSights(seen))
-	if p.Level == LevelNote {
-		p.addEffect("rota changes the answer as soon as a new endpoint is up.")
+	p.AddCause(sentence(replacedText(humanize.Distinct(old))))
+	addSights(p, groupSights(seen))
+	if p.Level == problem.LevelNote {
+		p.AddEffect("rota changes the answer as soon as a new endpoint is up.")
 		return
 	}
-	p.addAdvice(sentence(useAnywayText(forceUpCommand(cmp.Or(p.Service, "NAME")))))
+	p.AddAdvice(sentence(useAnywayText(forceUpCommand(cmp.Or(p.Service, "NAME")))))
 }
 
 func replacedText(addresses []string) string {

@@ -8,16 +8,17 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/eventtext"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // troubleGroup is the services that have the same trouble for the same cause.
 type troubleGroup struct {
-	kind     string
+	kind     problem.Kind
 	lostSite bool // the cause is that sites are lost
 	since    time.Time
 	services []serviceTrouble // at least one
@@ -50,25 +51,25 @@ func (g *troubleGroup) names(st *state.State) []string {
 }
 
 // cause returns a text that services have in common if one cause explains their trouble, or "" if the trouble is the service's own.
-func (t *serviceTrouble) cause(kind string) string {
+func (t *serviceTrouble) cause(kind problem.Kind) string {
 	switch {
 	case t.sel == nil || len(t.Endpoints) == 0:
 		return ""
-	case kind == problemHeld:
+	case kind == problem.KindHeld:
 		slices.Sort(t.seen)
 		return fmt.Sprint(kind, addressesOf(t.failing), addressesOf(t.waiting), t.seen)
-	case kind == problemWarmup:
-		return kind
-	case kind == problemDead:
+	case kind == problem.KindWarmup:
+		return string(kind)
+	case kind == problem.KindDead:
 		return fmt.Sprint(kind, t.dead.keeper)
 	case t.hasRecovered:
 		slices.Sort(t.seen)
 		return fmt.Sprint(kind, " after a recovery ", t.seen)
-	case kind == problemDegraded && t.onlySitesLost() && !t.served.IsLastResort():
+	case kind == problem.KindDegraded && t.onlySitesLost() && !t.served.IsLastResort():
 		return "sites " + strings.Join(selection.LostSitesOf(t.Service, t.sel), " ")
 	case len(t.failing) > 0:
 		slices.Sort(t.seen)
-		cause := kind + t.panicked.who + " " + selection.PanicKey(t.Service, t.panicked.sel) + strings.Join(t.seen, ", ")
+		cause := string(kind) + t.panicked.who + " " + selection.PanicKey(t.Service, t.panicked.sel) + strings.Join(t.seen, ", ")
 		cause += strings.Join(t.served.Drained, " ")
 		if t.sel.LostFamily() != "" {
 			cause += lostFamilyText(t.sel)
@@ -79,7 +80,7 @@ func (t *serviceTrouble) cause(kind string) string {
 		return cause
 	case len(t.taken) > 0:
 		last := lastTaken(t.taken)
-		return kind + t.panicked.who + " by " + last.Author + " " + last.Set.String()
+		return string(kind) + t.panicked.who + " by " + last.Author + " " + last.Set.String()
 	}
 	return ""
 }
@@ -102,14 +103,14 @@ func (g *troubleGroup) title() string {
 }
 
 func (g *troubleGroup) titleWith(servers []string) string {
-	if g.size() < 2 || g.kind == problemDead || g.kind == problemWarmup || len(servers) == 0 {
+	if g.size() < 2 || g.kind == problem.KindDead || g.kind == problem.KindWarmup || len(servers) == 0 {
 		return ""
 	}
 	verb := " fails"
 	if len(servers) > 1 {
 		verb = " fail"
 	}
-	state := humanize.Clause(humanize.Count(g.size(), "service"), KindOf(g.kind).Is)
+	state := humanize.Clause(humanize.Count(g.size(), "service"), problem.TraitsOf(g.kind).Is)
 	return state + humanize.InBrackets(humanize.Names(servers, maxNamed)+verb)
 }
 
@@ -157,35 +158,20 @@ func wayOfFailing(d rota.Verdict) string {
 	if d.Unreachable {
 		return "unreachable"
 	}
-	return downReason(d.Votes)
-}
-
-// downReason returns the reason that most votes against an endpoint have.
-func downReason(votes []rota.Vote) string {
-	most, count := "", map[string]int{}
-	for i := range votes {
-		if v := &votes[i]; v.Status == rota.Down || v.Status == rota.Draining {
-			reason := explain.FailureOf(*v)
-			count[reason]++
-			if most == "" || count[reason] > count[most] {
-				most = reason
-			}
-		}
-	}
-	return most
+	return eventtext.DownReason(d.Votes)
 }
 
 // groupProblem returns one problem for services that have the same trouble.
 func (in *situation) groupProblem(g *troubleGroup) Finding {
-	p := Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since, Services: g.names(in.state)}
+	p := problem.Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since, Services: g.names(in.state)}
 	first := &g.services[0]
 	many := humanize.Count(g.size(), "service")
 	switch {
-	case g.kind == problemWarmup:
+	case g.kind == problem.KindWarmup:
 		p.Subject, p.Next = many, "rota get endpoints"
-	case g.kind == problemDead:
+	case g.kind == problem.KindDead:
 		p.Subject, p.Next = many, "rota status "+first.dead.addresses()[0]
-	case g.kind == problemHeld:
+	case g.kind == problem.KindHeld:
 		p.Subject, p.Next = many, "rota explain "+text.ShellWord(first.Name.Short())
 	case g.lostSite:
 		sites := selection.LostSitesOf(first.Service, first.sel)
@@ -203,69 +189,71 @@ func (in *situation) groupProblem(g *troubleGroup) Finding {
 	}
 	f := Finding{
 		Problem: p, group: g, About: p.Services, LostSite: g.lostSite,
-		inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) },
+		inDNS: first.dead != nil && first.dead.inDNS, write: func(p *problem.Problem) { in.writeGroup(p, g) },
 	}
 	f.setServed(in.view, g)
-	if g.kind == problemHeld {
+	if g.kind == problem.KindHeld {
 		f.markAsWait(first.level)
 	}
 	return f
 }
 
 // writeGroup puts the trouble of several services into words. It takes the details from the first one.
-func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
+func (in *situation) writeGroup(p *problem.Problem, g *troubleGroup) {
 	first := &g.services[0]
 	if first.dead != nil {
-		p.addEffect("Their clients " + g.deadText() + ", because " + first.dead.why + ".")
+		p.AddEffect("Their clients " + g.deadText() + ", because " + first.dead.why + ".")
 	}
 	switch {
-	case p.Kind == problemWarmup:
-		p.addCause("These services are waiting for their first check results.")
-		p.addCause(first.Name.Short() + ": " + in.waitingText(first))
-	case p.Kind == problemHeld:
+	case p.Kind == problem.KindWarmup:
+		p.AddCause("These services are waiting for their first check results.")
+		p.AddCause(first.Name.Short() + ": " + in.waitingText(first))
+	case p.Kind == problem.KindHeld:
 		in.writeReplaced(p, g.services...)
-	case p.Kind == problemDead:
-		p.addSights(in.view.deadSights(first.dead))
+	case p.Kind == problem.KindDead:
+		addSights(p, in.view.deadSights(first.dead))
 	case first.hasRecovered:
 		in.writeRecovered(p, first, in.answers(g))
 	case g.lostSite && in.view.isOnlyUnreachable(first):
-		p.addCause(fmt.Sprintf("This node cannot reach %s, but the other node can.", p.Subject))
-		p.addSights(in.view.sights(first.Name, first.failing))
+		p.AddCause(fmt.Sprintf("This node cannot reach %s, but the other node can.", p.Subject))
+		addSights(p, in.view.sights(first.Name, first.failing))
 	case g.lostSite:
 		form := "In %s, %s down for some services, and %s."
 		mayWork := func(site string) bool { return !in.isAllDown(site) }
 		if !slices.ContainsFunc(selection.LostSitesOf(first.Service, first.sel), mayWork) {
 			form = "Outage of %s: %s down, and %s."
 		}
-		p.addCause(fmt.Sprintf(form, p.Subject,
+		p.AddCause(fmt.Sprintf(form, p.Subject,
 			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), in.othersText(g))))
-		p.addText(in.oldAnswerSentence(g.services...) + in.pendingFailbackText(g.services))
-		p.addSights(in.view.sights(first.Name, first.failing))
+		p.AddText(in.oldAnswerSentence(g.services...) + in.pendingFailbackText(g.services))
+		addSights(p, in.view.sights(first.Name, first.failing))
 		in.addRepeated(p, first.failing)
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)
 		p.By, p.Since = last.Author, last.Set
-		p.addCause(last.Author + " took out the last endpoint of each service" + first.panicked.forWhom() + inQuotes(last.Reason) + ".")
-		p.addEffect(in.answers(g))
+		p.AddCause(last.Author + " took out the last endpoint of each service" + first.panicked.forWhom() + humanize.InQuotes(last.Reason) + ".")
+		p.AddEffect(in.answers(g))
 		if drained := g.distinct((*serviceTrouble).lastResorts); len(drained) > 0 {
-			p.addAdvice("Do not stop " + humanize.Names(drained, maxNamed) + ".")
+			p.AddAdvice("Do not stop " + humanize.Names(drained, maxNamed) + ".")
 		}
 		if len(first.alsoDown) > 0 {
-			p.addCause("The checks fail, too: " + in.view.sights(first.Name, first.alsoDown)[0].sentence() + ".")
+			p.AddCause("The checks fail, too: " + in.view.sights(first.Name, first.alsoDown)[0].sentence() + ".")
 		}
 	default:
-		p.addSights(in.view.sights(first.Name, first.failing))
+		addSights(p, in.view.sights(first.Name, first.failing))
 		in.addRepeated(p, first.failing)
-		p.addEffect(in.groupOutcome(g) + in.oldAnswerSentence(g.services...) + in.movedText(g.services...))
-		p.addText(in.expiredText(first))
+		p.AddEffect(in.groupOutcome(g) + in.oldAnswerSentence(g.services...) + in.movedText(g.services...))
+		p.AddText(in.expiredText(first))
 	}
-	p.addText(in.unmanagedText(p))
+	p.AddText(in.unmanagedText(p))
 	first.advise(in.view, p)
-	p.addServices()
+	addServices(p)
 }
 
 // addServices names the first services in the text.
-func (p *Problem) addServices() { p.addText("Services: " + humanize.Names(p.Services, maxNamed) + ".") }
+func addServices(p *problem.Problem) {
+	p.AddText("Services: " + humanize.Names(p.Services, maxNamed) + ".")
+}
 
 // hasOnlySurvivors reports whether the service is in a panic that has kept no failed address.
 func (t *serviceTrouble) hasOnlySurvivors() bool {
@@ -281,20 +269,20 @@ func (in *situation) groupOutcome(g *troubleGroup) string {
 	}
 	switch first := &g.services[0]; {
 	case first.hasRecovered:
-		return joinSentences(recoveredText, in.answers(g))
+		return humanize.JoinSentences(recoveredText, in.answers(g))
 	case first.served.IsLastResort():
 		return sentence(lastResortText(first.served.Drained, in.view.areWritten(g)))
-	case g.kind == problemDown && first.sel.LostFamily() != "":
+	case g.kind == problem.KindDown && first.sel.LostFamily() != "":
 		return "No " + strings.TrimPrefix(lostFamilyText(first.sel), "no ") + "."
-	case g.kind == problemDown && first.dead != nil: // the first sentence says why
+	case g.kind == problem.KindDown && first.dead != nil: // the first sentence says why
 		return in.answers(g)
-	case g.kind == problemDown:
+	case g.kind == problem.KindDown:
 		return "No endpoint of these services is up. " + in.answers(g)
 	case first.panicked.who != "":
 		return "No site is left" + first.panicked.forWhom() + ". Other clients " + getOrShouldGet(in.view.areWritten(g)) + " healthy endpoints."
-	case g.kind == problemDegraded && first.onlyPartsOfAliases():
+	case g.kind == problem.KindDegraded && first.onlyPartsOfAliases():
 		return first.aliasStaysText()
-	case g.kind == problemPanic && g.count((*serviceTrouble).hasOnlySurvivors) < g.size():
+	case g.kind == problem.KindPanic && g.count((*serviceTrouble).hasOnlySurvivors) < g.size():
 		return "Too few of their endpoints are up, so rota ignores the checks. " + in.answers(g)
 	}
 	var old []string

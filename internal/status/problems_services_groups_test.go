@@ -9,7 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -38,7 +38,7 @@ func TestDeadHostIsOneProblem(t *testing.T) {
 		x.Sources.Reports = nil
 		decide(rota.Up, "", "")
 		decide(rota.Down, "connect: refused", "connect: timed out")
-		degraded := slices.DeleteFunc(x.Sources.View().Problems(), func(p status.Problem) bool { return p.Kind != "degraded" })
+		degraded := slices.DeleteFunc(x.Sources.View().Problems(), func(p problem.Problem) bool { return p.Kind != "degraded" })
 		if want := map[bool]int{true: 1, false: 2}[unreachable]; len(degraded) != want {
 			t.Errorf("unreachable %v: want %d problems:\n%s", unreachable, want, x.List())
 		}

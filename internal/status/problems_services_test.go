@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -45,13 +46,13 @@ func TestReplacedMachinesAreOneProblem(t *testing.T) {
 		name         string
 		age          time.Duration
 		fails        bool
-		level        status.Level
+		level        problem.Level
 		advisesForce bool
 	}{
-		{"not checked yet", time.Second, false, status.LevelNote, false},
-		{"never checked", 5 * time.Minute, false, status.LevelWarning, false},
-		{"booting", 59 * time.Second, true, status.LevelNote, false},
-		{"overdue", time.Minute, true, status.LevelWarning, true},
+		{"not checked yet", time.Second, false, problem.LevelNote, false},
+		{"never checked", 5 * time.Minute, false, problem.LevelWarning, false},
+		{"booting", 59 * time.Second, true, problem.LevelNote, false},
+		{"overdue", time.Minute, true, problem.LevelWarning, true},
 	} {
 		x := replaceMachines(t, ago(c.age), c.fails)
 		view := x.Sources.View()
@@ -59,7 +60,7 @@ func TestReplacedMachinesAreOneProblem(t *testing.T) {
 		if len(held) != 1 || len(held[0].Services) != 2 {
 			t.Fatalf("%s: want one problem of two services:\n%s", c.name, x.List())
 		}
-		if f := held[0]; f.Level != c.level || f.OnlyContinues != (c.level == status.LevelNote) {
+		if f := held[0]; f.Level != c.level || f.OnlyContinues != (c.level == problem.LevelNote) {
 			t.Errorf("%s: level %s, muted %v", c.name, f.Level, f.OnlyContinues)
 		}
 		row := fmt.Sprint(view.Service(x.State().Service(statustest.API + ".")))

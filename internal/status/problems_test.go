@@ -390,7 +390,7 @@ func TestProblemsOfOneService(t *testing.T) {
 	s := largeSources(t, 1000)
 	for name, kind := range map[string]string{"s999.example.org": "degraded", "s1000.example.org": ""} {
 		found := s.View().ProblemsOf(s.State().Service(rota.Name(name + ".")))
-		if kind == "" && len(found) != 0 || kind != "" && (len(found) != 1 || found[0].Service != name || found[0].Kind != kind) {
+		if kind == "" && len(found) != 0 || kind != "" && (len(found) != 1 || found[0].Service != name || string(found[0].Kind) != kind) {
 			t.Errorf("%s: %+v", name, found)
 		}
 	}

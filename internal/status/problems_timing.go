@@ -5,43 +5,25 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
-// This file has all durations of the package. Use the one that has your reason before you add another.
+// This file and problem/patience.go have all durations of the status. Use the duration that has your reason before you
+// add another.
 
 // How long ordinary things take. Something that ends sooner is not reported.
 const (
-	// lateAfter is how long an order or a verdict may need to become an event. A later event has waited for a leader, or
-	// repeats an earlier verdict.
-	lateAfter = 5 * time.Second
-
-	// passingFor is how long an ordinary failover may need until votes are a verdict, or a verdict is in the DNS.
-	passingFor = 10 * time.Second
-
-	// PassingFor is the same for the packages that follow problems over time.
-	PassingFor = passingFor
-
 	// electionTime is how long a cluster may be without a leader before that is a problem.
 	electionTime = 15 * time.Second
 
-	// restartTime is how long a program needs to restart or to load its data, be it an application, a name server or rota.
-	restartTime = time.Minute
-
 	// FailoverAfter is how long clients must stay at a standby until that counts as a failover and not as a restart.
-	FailoverAfter = restartTime
+	FailoverAfter = problem.RestartTime
 
 	// lagNoticedWithin is the time from a verdict until a name server is seen to lack it.
 	lagNoticedWithin = time.Minute
 
 	// crashesEndAfter is how long a server in a crash loop must work until it no longer counts as down.
-	crashesEndAfter = 2 * restartTime
-
-	// doubtPatience is for faults that endanger only the next failover, and that no client feels. It is long enough for
-	// a reboot, or for a passing fault of a provider's API. If a failover fails meanwhile, the dead address is reported.
-	doubtPatience = 3 * time.Minute
-
-	// transferTime is how long a secondary may need to fetch a zone after it has missed a NOTIFY.
-	transferTime = 5 * time.Minute
+	crashesEndAfter = 2 * problem.RestartTime
 )
 
 // Which events belong together.
@@ -71,16 +53,16 @@ const (
 // code, opens no incident and is sent to nobody. The functions below apply the times above to waits and problems.
 
 // waitLevel returns the level of a wait that has begun at a time.
-func waitLevel(since, now time.Time, limit time.Duration) Level {
+func waitLevel(since, now time.Time, limit time.Duration) problem.Level {
 	if now.Sub(since) < limit {
-		return LevelNote
+		return problem.LevelNote
 	}
-	return LevelWarning
+	return problem.LevelWarning
 }
 
 // markAsWait gives a finding the level of a wait. Once the wait is overdue, people need no further patience.
-func (f *Finding) markAsWait(level Level) {
-	f.Level, f.OnlyContinues, f.patience = level, level == LevelNote, new(time.Duration(0))
+func (f *Finding) markAsWait(level problem.Level) {
+	f.Level, f.OnlyContinues, f.patience = level, level == problem.LevelNote, new(time.Duration(0))
 }
 
 // Patience returns how long the problem must last before people are told.
@@ -88,8 +70,8 @@ func (f *Finding) Patience() time.Duration {
 	switch {
 	case f.patience != nil:
 		return *f.patience
-	case f.Kind == problemDiffers && f.Escalated() && !f.Bogus:
-		return restartTime // name servers deny a zone while they load it, or while a key is replaced
+	case f.Kind == problem.KindDiffers && f.Escalated() && !f.Bogus:
+		return problem.RestartTime // name servers deny a zone while they load it, or while a key is replaced
 	case f.Urgent():
 		return 0
 	}
@@ -103,21 +85,21 @@ func (f *Finding) incidentPatience() time.Duration {
 		return *f.patience
 	case f.ZonesFail(): // clients have felt it, like a failed endpoint
 		return 0
-	case f.Kind == problemNode:
+	case f.Kind == problem.KindNode:
 		return troubleRowOf(f.TroubleKind).patience
 	}
-	return KindOf(f.Kind).Patience
+	return problem.TraitsOf(f.Kind).Patience
 }
 
 // levelOfWaits returns the level of the held changes if all of them are waits that end by themselves, or else "".
-func (z *PublishedZone) levelOfWaits(now time.Time) Level {
-	var level Level
+func (z *PublishedZone) levelOfWaits(now time.Time) problem.Level {
+	var level problem.Level
 	for _, h := range z.Held {
 		switch key := h.Change.Key(); {
 		case z.Unproven[key]:
-			level = waitLevel(h.Since, now, restartTime).Worse(level) // nobody checks the removed addresses that serve meanwhile
+			level = waitLevel(h.Since, now, problem.RestartTime).Worse(level) // nobody checks the removed addresses that serve meanwhile
 		case z.Settling[key]:
-			level = waitLevel(h.Since, now, doubtPatience).Worse(level)
+			level = waitLevel(h.Since, now, problem.DoubtPatience).Worse(level)
 		default:
 			return ""
 		}
@@ -128,7 +110,7 @@ func (z *PublishedZone) levelOfWaits(now time.Time) Level {
 // isSettling reports whether the changes of a name are held only for new probes, which are not overdue.
 func (z *PublishedZone) isSettling(n rota.Name, now time.Time) bool {
 	isOther := func(h rota.HeldChange) bool {
-		return !z.Settling[h.Change.Key()] || waitLevel(h.Since, now, doubtPatience) != LevelNote
+		return !z.Settling[h.Change.Key()] || waitLevel(h.Since, now, problem.DoubtPatience) != problem.LevelNote
 	}
 	held := z.HeldOf(n)
 	return len(held) > 0 && !slices.ContainsFunc(held, isOther)

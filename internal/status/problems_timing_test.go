@@ -6,6 +6,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -37,10 +38,10 @@ func TestWaitIsANoteUntilItIsOverdue(t *testing.T) {
 			x.FailAll(after, "192.0.2.99")
 		}},
 	} {
-		for age, want := range map[time.Duration]status.Level{c.limit - time.Second: status.LevelNote, c.limit: status.LevelWarning} {
+		for age, want := range map[time.Duration]problem.Level{c.limit - time.Second: problem.LevelNote, c.limit: problem.LevelWarning} {
 			x := statustest.Newest(t)
 			c.begin(x, ago(age))
-			f, isNote := findingOf(x, c.kind), want == status.LevelNote
+			f, isNote := findingOf(x, c.kind), want == problem.LevelNote
 			if f.Level != want || f.OnlyContinues != isNote || f.Patience() != 0 {
 				t.Errorf("%s after %v: level %s, muted %v, patience %v", c.name, age, f.Level, f.OnlyContinues, f.Patience())
 			}
@@ -60,7 +61,7 @@ func TestLimitIsNoWait(t *testing.T) {
 		State: "held", Held: []rota.HeldChange{{Change: waits, Since: ago(0)}, {Change: limited, Since: ago(0)}},
 		Settling: map[rota.Key]bool{waits.Key(): true},
 	})
-	if f := findingOf(x, "held"); f.Level != status.LevelWarning || f.OnlyContinues {
+	if f := findingOf(x, "held"); f.Level != problem.LevelWarning || f.OnlyContinues {
 		t.Errorf("level %s, muted %v", f.Level, f.OnlyContinues)
 	}
 }

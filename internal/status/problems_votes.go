@@ -13,7 +13,9 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -124,7 +126,7 @@ func monitorsText(hosts []string) string {
 
 // sentence says who sees what, such as "fra1 and nyc1 cannot connect to 192.0.2.10 (refused), but ams1 still reaches it".
 func (s *sight) sentence() string {
-	names := mapped(s.endpoints, serverText)
+	names := immutable.Mapped(s.endpoints, serverText)
 	them, many := humanize.Names(names, maxNamed), len(s.by) > 1
 	if s.endpoints[0].FollowsTarget { // nobody probes it
 		return them + " is down" + humanize.InBrackets(s.reason)
@@ -170,9 +172,9 @@ func (s *sight) sentence() string {
 }
 
 // addSights adds who sees what as the cause.
-func (p *Problem) addSights(seen []sight) {
+func addSights(p *problem.Problem, seen []sight) {
 	for _, s := range sightSentences(seen) {
-		p.addCause(s)
+		p.AddCause(s)
 	}
 }
 
@@ -233,7 +235,7 @@ func (v *evidence) undecidedReason(votes []checkVotes) string {
 
 // isOwnProblem reports whether a tie lasts longer than in an ordinary failure, which vantages find one after the other, and is not told as a dead address or a broken path.
 func (t *tie) isOwnProblem(v *evidence) bool {
-	return v.Now.Sub(t.first.Since) >= passingFor+t.Check.Interval+t.Check.Timeout && len(t.verdict.UnreachableFrom) == 0 &&
+	return v.Now.Sub(t.first.Since) >= problem.PassingFor+t.Check.Interval+t.Check.Timeout && len(t.verdict.UnreachableFrom) == 0 &&
 		slices.ContainsFunc(t.votes, func(x rota.Vote) bool { return x.Status == rota.Up })
 }
 
@@ -273,7 +275,7 @@ func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Findin
 		}
 	}
 	for address, services := range moved { // the failover matters more to people than the tie
-		f, g := &out[position[address]], &troubleGroup{kind: problemDegraded, services: services}
+		f, g := &out[position[address]], &troubleGroup{kind: problem.KindDegraded, services: services}
 		f.setServed(in.view, g)
 		f.title = func() string { return in.failoverTitle(g) }
 	}
@@ -311,25 +313,25 @@ func (v *evidence) disputeOf(n rota.Name, e *rota.Endpoint) *tie {
 
 func (t *tie) finding(svc *rota.Service, m *selection.Candidate) Finding {
 	address, vantage := m.Address.String(), t.first.Vantage
-	p := Problem{Kind: problemUnreachable, Subject: address + " from " + vantage, Since: t.first.Since, Next: "rota explain " + text.ShellWord(svc.Name.Short())}
+	p := problem.Problem{Kind: problem.KindUnreachable, Subject: address + " from " + vantage, Since: t.first.Since, Next: "rota explain " + text.ShellWord(svc.Name.Short())}
 	serves, left := m.Serves(), m.Cause == selection.CauseDisputed
-	return Finding{Problem: p, write: func(p *Problem) {
-		p.addCause(fmt.Sprintf("%s is down for %s but up for other nodes or agents, and neither side has enough votes to decide.", address, vantage))
-		p.addText(text.CleanReason("%s says: %s", vantage, t.first.Reason) + ".")
+	return Finding{Problem: p, write: func(p *problem.Problem) {
+		p.AddCause(fmt.Sprintf("%s is down for %s but up for other nodes or agents, and neither side has enough votes to decide.", address, vantage))
+		p.AddText(text.CleanReason("%s says: %s", vantage, t.first.Reason) + ".")
 		switch {
 		case serves:
-			p.addEffect("The address stays in the answer, although clients may be unable to reach it.")
-			p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(address) + " --reason unreachable`. " +
+			p.AddEffect("The address stays in the answer, although clients may be unable to reach it.")
+			p.AddAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(address) + " --reason unreachable`. " +
 				"To avoid tied votes, add a node or agent at another site.")
 		case left:
-			p.addEffect("rota leaves the address out of the answer, because other endpoints are not disputed.")
-			p.addAdvice("Check the firewall and the port forwarding in front of that server. If only " + vantage +
+			p.AddEffect("rota leaves the address out of the answer, because other endpoints are not disputed.")
+			p.AddAdvice("Check the firewall and the port forwarding in front of that server. If only " + vantage +
 				" cannot reach it, `rota force up " + text.ShellWord(address) + " --reason reachable` brings the clients back.")
 		default:
-			p.addEffect("The address is not in use now, but clients may be unable to reach it after a failover.")
-			p.addAdvice("Check the firewall and the port forwarding in front of that server.")
+			p.AddEffect("The address is not in use now, but clients may be unable to reach it after a failover.")
+			p.AddAdvice("Check the firewall and the port forwarding in front of that server.")
 		}
-		p.addServices()
+		addServices(p)
 	}}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -26,7 +27,7 @@ type PublisherStatus struct {
 // PublishedZone is the current state of a publisher's zone.
 type PublishedZone struct {
 	Zone     rota.Name         `json:"zone"`
-	State    string            `json:"state" enum:"in-step,pending,held,failing,unread,standby,frozen,dry-run,released" doc:"in-step: the DNS says what is wanted; held: a safety limit keeps it from that; frozen, dry-run, released: a person does."`
+	State    ZoneState         `json:"state"`
 	Since    time.Time         `json:"since,omitzero" doc:"While failing: since when."`
 	Error    string            `json:"error,omitempty" doc:"What went wrong last, while failing."`
 	Code     string            `json:"code,omitempty" doc:"The same for machines; conflict: another installation owns the zone."`
@@ -62,7 +63,7 @@ type ZoneView struct {
 	Services  int       `json:"services"`
 	Serial    uint32    `json:"serial,omitempty" doc:"Of a zone rota answers for."`
 	Servers   []string  `json:"servers,omitempty" doc:"Where rota answers for it."`
-	State     string    `json:"state"`
+	State     string    `json:"state"` // "serving" for rota's own name server, or else a ZoneState
 	Written   time.Time `json:"written,omitzero"`
 	Error     string    `json:"error,omitempty"`
 }
@@ -91,7 +92,7 @@ func (v *View) Zones() []ZoneView {
 	for _, p := range pubs {
 		for i, z := range p.Zones {
 			out = append(out, ZoneView{
-				Zone: shortName(z.Zone), Publisher: p.Publisher, Services: published[&p.Zones[i]], State: z.State, Written: z.Written,
+				Zone: shortName(z.Zone), Publisher: p.Publisher, Services: published[&p.Zones[i]], State: string(z.State), Written: z.Written,
 				Error: text.Clean(z.Error),
 			})
 		}
@@ -117,7 +118,7 @@ func (pubs publishers) routes(name string) bool {
 // inStep reports whether each publisher has found the wanted records in its last round.
 func (pubs publishers) inStep() bool {
 	return !slices.ContainsFunc(pubs, func(p PublisherStatus) bool {
-		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.State != "in-step" })
+		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.State != ZoneInStep })
 	})
 }
 
@@ -149,26 +150,26 @@ func (pubs publishers) zoneOfName(publisher string, n rota.Name) (best *Publishe
 // failedSearch returns why a publisher cannot find the zones of some names, or nil.
 func (pubs publishers) failedSearch(publisher string) *PublishedZone {
 	zones := pubs.zonesOf(publisher)
-	if i := slices.IndexFunc(zones, func(z PublishedZone) bool { return z.Zone == "" && z.State == "failing" }); i >= 0 {
+	if i := slices.IndexFunc(zones, func(z PublishedZone) bool { return z.Zone == "" && z.State == ZoneFailing }); i >= 0 {
 		return &zones[i]
 	}
 	return nil
 }
 
 // withoutZone returns the obstacle of a publisher that has not found the zone of a service.
-func (pubs publishers) withoutZone(publisher string) (state, why string) {
+func (pubs publishers) withoutZone(publisher string) (state ZoneState, why string) {
 	for _, z := range pubs.zonesOf(publisher) {
-		if z.State == "failing" {
-			return "failing", cannotWrite(publisher, &z)
+		if z.State == ZoneFailing {
+			return ZoneFailing, cannotWrite(publisher, &z)
 		}
 	}
-	return "unread", publisher + " has not been read yet"
+	return ZoneUnread, publisher + " has not been read yet"
 }
 
 // writesNot reports whether a publisher does not write what is wanted to the zone of a name: it fails, or a limit or a person stops it.
 func (pubs publishers) writesNot(publisher, name string) bool {
 	return slices.ContainsFunc(pubs.zonesOf(publisher), func(z PublishedZone) bool {
-		return rota.Name(name+".").In(z.Zone) && (z.State == "failing" || z.State == "frozen" || len(z.Held) > 0)
+		return rota.Name(name+".").In(z.Zone) && (z.State == ZoneFailing || z.State == ZoneFrozen || len(z.Held) > 0)
 	})
 }
 
@@ -176,7 +177,7 @@ func (pubs publishers) writesNot(publisher, name string) bool {
 // also of its symptoms: that each node's trial fails, and that the primary does not answer queries.
 func (pubs publishers) failsEverywhere(publisher string) bool {
 	zones := pubs.zonesOf(publisher)
-	works := func(z PublishedZone) bool { return z.State != "failing" || len(z.Names) > 0 }
+	works := func(z PublishedZone) bool { return z.State != ZoneFailing || len(z.Names) > 0 }
 	return len(zones) > 0 && !slices.ContainsFunc(zones, works)
 }
 
@@ -230,7 +231,7 @@ func (pubs publishers) unmanagedNote(services ...string) string {
 }
 
 // unmanagedText is unmanagedNote as a further sentence about a problem.
-func (in *situation) unmanagedText(p *Problem) string {
+func (in *situation) unmanagedText(p *problem.Problem) string {
 	if note := in.publishers.unmanagedNote(p.Named()...); note != "" {
 		return " " + sentence(note)
 	}
@@ -272,7 +273,7 @@ func MissingPublisher(name, leader string, st *state.State, history []explain.Re
 	}
 	why := fmt.Sprintf("the configuration file of the leader %s lacks this publisher; copy %s to %s, and run `rota reload` there",
 		leader, file, leader)
-	zone := PublishedZone{State: "failing", Code: codeMissing, Error: why, Records: []rota.RRset{}}
+	zone := PublishedZone{State: ZoneFailing, Code: codeMissing, Error: why, Records: []rota.RRset{}}
 	return PublisherStatus{Publisher: name, Zones: []PublishedZone{zone}}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -69,7 +70,7 @@ func (v *View) hasFailedOver(n rota.Name) bool {
 		return false
 	}
 	s := v.examine(&serviceClass{Service: svc}).served
-	return s.Gets == GetsFewer || s.Gets == GetsStandby && !s.IsLastResort()
+	return s.Gets == problem.GetsFewer || s.Gets == problem.GetsStandby && !s.IsLastResort()
 }
 
 // followsFromFailovers reports whether a failover explains each lack of an endpoint, or has happened while this node
@@ -225,8 +226,8 @@ func (s *ServiceFailover) onlyRepeats() bool {
 
 // FailoverLine is a failing condition, or a reason why a condition was not tried, in words for people.
 type FailoverLine struct {
-	Level Level  // warning for a defect, note for a risk, and unknown for what was not tried
-	Label string // such as "defect (standby)"
+	Level problem.Level // warning for a defect, note for a risk, and unknown for what was not tried
+	Label string        // such as "defect (standby)"
 	Text  string
 }
 
@@ -248,23 +249,23 @@ func (s *ServiceFailover) Lines() []FailoverLine {
 	}
 	for _, c := range rota.FailoverConditions() {
 		for _, why := range humanize.Distinct(untried[c]) {
-			out = append(out, FailoverLine{LevelUnknown, fmt.Sprintf("not tried (%s)", c), findingSentence(why)})
+			out = append(out, FailoverLine{problem.LevelUnknown, fmt.Sprintf("not tried (%s)", c), findingSentence(why)})
 		}
 	}
 	return out
 }
 
 func failureLine(f readiness.Finding) FailoverLine {
-	line := FailoverLine{Level: LevelNote, Label: fmt.Sprintf("%s (%s)", f.Severity, f.Condition)}
+	line := FailoverLine{Level: problem.LevelNote, Label: fmt.Sprintf("%s (%s)", f.Severity, f.Condition)}
 	line.Text = findingSentence(f.Evidence)
 	if f.Accepted {
 		line.Label = "accepted " + line.Label
 		return line
 	}
 	if f.Severity == readiness.Defect {
-		line.Level = LevelWarning
+		line.Level = problem.LevelWarning
 	}
-	line.Text = joinSentences(line.Text, findingSentence(f.Cure))
+	line.Text = humanize.JoinSentences(line.Text, findingSentence(f.Cure))
 	return line
 }
 
@@ -284,7 +285,7 @@ func (r *FailoverReport) Heading() string {
 	}
 	out := fmt.Sprintf("Failover: not ready for %d of %s", r.NotReady, withFailover)
 	if names := r.NotReadyNames(); len(names) > 0 {
-		out += " (" + someOf(ShortNames(names), r.NotReady) + ")"
+		out += " (" + someOf(rota.ShortNames(names), r.NotReady) + ")"
 	}
 	return out
 }
@@ -306,10 +307,10 @@ func (r *FailoverReport) Outlook(s *Summary) string {
 		onlyDownNames := len(e.Names) > 0 && !slices.ContainsFunc(e.Names, func(n rota.Name) bool { return !isDown[n] })
 		return e.Counts() && !onlyDownNames
 	}
-	isExplained := len(r.Repeats)+len(isDown) > 0 || slices.ContainsFunc(problems, func(p Problem) bool { return p.Alone })
+	isExplained := len(r.Repeats)+len(isDown) > 0 || slices.ContainsFunc(problems, func(p problem.Problem) bool { return p.Alone })
 	isExplained = isExplained || s.CrashLoop != nil
 	hasOtherReason := slices.ContainsFunc(r.WithoutRepeats().Entries, tellsMore)
-	mayBeOld := slices.ContainsFunc(problems, func(p Problem) bool { return p.StopsVerdicts() })
+	mayBeOld := slices.ContainsFunc(problems, func(p problem.Problem) bool { return p.StopsVerdicts() })
 	switch notReady := r.Heading(); {
 	case isExplained && !hasOtherReason:
 		return ""
@@ -359,11 +360,11 @@ const maxNotes = 10
 
 // Notes returns the first risks that nobody has accepted, and the number of the others. They have the form of problems,
 // but are in no list of problems: a risk must not change a level, page anybody or open an incident.
-func (r *FailoverReport) Notes() (notes []Problem, more int) {
+func (r *FailoverReport) Notes() (notes []problem.Problem, more int) {
 	risks := slices.DeleteFunc(slices.Clone(r.Entries), func(e readiness.Entry) bool { return !isNews(e.Finding, readiness.Risk) })
 	for _, e := range risks[:min(len(risks), maxNotes)] {
 		p := entryProblem(e)
-		p.Kind, p.Level = "risk", LevelNote
+		p.Kind, p.Level = problem.KindRisk, problem.LevelNote
 		notes = append(notes, p)
 	}
 	return notes, len(risks) - len(notes)
@@ -411,9 +412,6 @@ func (in *situation) isShownAsDiffering(f readiness.Finding) bool {
 	return isAboutNameServers && in.proof != nil && slices.ContainsFunc(in.proof.Zones, hasProblem)
 }
 
-// IsUnready reports whether the problem is a defect that the judgment of a service shows too.
-func (p *Problem) IsUnready() bool { return p.Kind == problemUnready }
-
 // failoverEntries returns the findings of the report. A situation about one service judges that service instead, because
 // the report names only the first services of each finding.
 func (in *situation) failoverEntries() []readiness.Entry {
@@ -443,7 +441,7 @@ func (in *situation) unreadyProblems() []Finding {
 //
 // A server in a crash loop is no news to a receiver that has heard of a failover from that server.
 func (f *Finding) AsLostProtection(hearsFailoverOf func(service string) bool) *Finding {
-	if f.Kind != problemDegraded || f.group == nil {
+	if f.Kind != problem.KindDegraded || f.group == nil {
 		return nil
 	}
 	known := map[netip.Addr]bool{}
@@ -459,7 +457,7 @@ func (f *Finding) AsLostProtection(hearsFailoverOf func(service string) bool) *F
 		return nil
 	}
 	lasting := *f
-	lasting.patience = new(doubtPatience)
+	lasting.patience = new(problem.DoubtPatience)
 	return &lasting
 }
 
@@ -506,16 +504,16 @@ func aboutFinding(f readiness.Finding) string {
 }
 
 // entryProblem puts a failing condition of some services into words.
-func entryProblem(e readiness.Entry) Problem {
-	names := ShortNames(e.Names)
-	p := Problem{Kind: problemUnready, Subject: someOf(names, e.Count), Services: names, Judged: &e.Finding}
+func entryProblem(e readiness.Entry) problem.Problem {
+	names := rota.ShortNames(e.Names)
+	p := problem.Problem{Kind: problem.KindUnready, Subject: someOf(names, e.Count), Services: names, Judged: &e.Finding}
 	if len(names) > 0 {
 		p.Next = "rota status " + text.ShellWord(names[0])
 	}
 	if len(names) == 1 {
 		p.Service, p.Services = names[0], nil
 	}
-	p.addCause(findingSentence(e.Evidence))
-	p.addAdvice(findingSentence(e.Cure))
+	p.AddCause(findingSentence(e.Evidence))
+	p.AddAdvice(findingSentence(e.Cure))
 	return p
 }

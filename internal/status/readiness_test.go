@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -119,7 +120,7 @@ func TestDelegationIsAProblemUnlessTheNameServersHaveOne(t *testing.T) {
 	zone := witness.ProofZone{Publisher: "bind", Zone: "example.org"}
 	x.Sources.Proof = func() status.Proof { return status.Proof{Zones: []witness.ProofZone{zone}} }
 	for _, want := range []string{"unready", "differs"} {
-		if got := x.Sources.View().Problems(); len(got) != 1 || got[0].Kind != want {
+		if got := x.Sources.View().Problems(); len(got) != 1 || string(got[0].Kind) != want {
 			t.Errorf("the problems are %+v, want only %s", got, want)
 		}
 		zone.Findings = []witness.ProofFinding{{Code: "delegation-mismatch", Text: "the parent names other servers"}}
@@ -136,7 +137,7 @@ func TestServiceBeyondTheListedNamesHasTheWarning(t *testing.T) {
 	if got := v.Problems(); len(got) != 1 || got[0].Subject != "www.example.org and 149 more" {
 		t.Errorf("the problems are %+v", got)
 	}
-	if got := v.ProblemsOf(svc); len(got) != 1 || got[0].Service != statustest.API || v.Detail(svc).Service.Level != status.LevelWarning {
+	if got := v.ProblemsOf(svc); len(got) != 1 || got[0].Service != statustest.API || v.Detail(svc).Service.Level != problem.LevelWarning {
 		t.Errorf("the problems of the service are %+v", got)
 	}
 }

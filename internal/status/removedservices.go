@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -89,11 +90,11 @@ func (in *situation) removedProblem(at time.Time, left []state.Leftover) Finding
 	}
 	names, publishers = slices.Compact(slices.Sorted(slices.Values(names))), humanize.Distinct(publishers)
 	gone := slices.DeleteFunc(slices.Clone(publishers), in.publishers.Has)
-	p := Problem{Kind: problemRemoved, Subject: humanize.Names(names, maxNamed), Since: at, Next: "rota get removed-services"}
+	p := problem.Problem{Kind: problem.KindRemoved, Subject: humanize.Names(names, maxNamed), Since: at, Next: "rota get removed-services"}
 	if len(publishers) == 1 {
 		p.Publisher = publishers[0]
 	}
-	return Finding{Problem: p, About: names, write: func(p *Problem) {
+	return Finding{Problem: p, About: names, write: func(p *problem.Problem) {
 		for _, r := range in.history() {
 			if r.Event.Kind == state.EventSpec && r.Event.At.Equal(at) {
 				p.By = in.person(r.Event.Actor)
@@ -101,8 +102,8 @@ func (in *situation) removedProblem(at time.Time, left []state.Leftover) Finding
 		}
 		day := at.UTC().Format(time.DateOnly)
 		if len(names) > 1 {
-			p.addCause(fmt.Sprintf("They were removed from the configuration on %s; their records stay in %s.", day, humanize.Names(publishers, maxNamed)))
-			p.addAdvice("rota remove NAME... --reason TEXT removes the records. Add --keep to keep the records and only dismiss this notice.")
+			p.AddCause(fmt.Sprintf("They were removed from the configuration on %s; their records stay in %s.", day, humanize.Names(publishers, maxNamed)))
+			p.AddAdvice("rota remove NAME... --reason TEXT removes the records. Add --keep to keep the records and only dismiss this notice.")
 			return
 		}
 		for _, publisher := range publishers {
@@ -114,14 +115,14 @@ func (in *situation) removedProblem(at time.Time, left []state.Leftover) Finding
 			}
 			records = append(records, publisher+": "+strings.Join(sets, ", "))
 		}
-		p.addCause(fmt.Sprintf("It was removed from the configuration on %s; its records stay in %s.", day, strings.Join(records, "; ")))
+		p.AddCause(fmt.Sprintf("It was removed from the configuration on %s; its records stay in %s.", day, strings.Join(records, "; ")))
 		if len(gone) == len(publishers) {
 			p.Next = "rota remove " + text.ShellWord(names[0]) + " --keep"
-			p.addText("rota cannot remove them, because " + humanize.Names(gone, maxNamed) + " was removed from the configuration, too.")
-			p.addAdvice("Delete the records from that DNS by hand. The command below dismisses this notice.")
+			p.AddText("rota cannot remove them, because " + humanize.Names(gone, maxNamed) + " was removed from the configuration, too.")
+			p.AddAdvice("Delete the records from that DNS by hand. The command below dismisses this notice.")
 			return
 		}
 		p.Next = "rota remove " + text.ShellWord(names[0]) + " --reason TEXT"
-		p.addAdvice("The command below removes the records. Add --keep to keep the records and only dismiss this notice.")
+		p.AddAdvice("The command below removes the records. Add --keep to keep the records and only dismiss this notice.")
 	}}
 }

@@ -8,50 +8,51 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // ServiceView is the current state of a service.
 type ServiceView struct {
-	Service   string            `json:"service" doc:"Domain name, without the trailing dot."`
-	Status    string            `json:"status" enum:"up,degraded,down,panic,warmup,empty,disabled" doc:"up: all of it; degraded: some of it; panic: too few are up, and health is not believed; down: nobody is up, or a freeze or failback: strict leaves clients no address that works; disabled: neither verdicts nor time change its answer. What is answered in panic, also of a service that is down, say mode_a and mode_aaaa: rota status writes it as PANIC (keep) and DOWN, PANIC (keep)."`
-	Level     Level             `json:"level,omitempty" enum:"outage,warning,unknown,note,ok" doc:"The worst level of the problems that affect it. With a check on trial, or without a publisher, it is at least warning."`
-	Endpoints int               `json:"endpoints"`
-	Up        int               `json:"up"`
-	Down      int               `json:"down"`
-	Draining  int               `json:"draining" doc:"Endpoints that say themselves that they drain."`
-	Unknown   int               `json:"unknown"`
-	Servers   int               `json:"servers,omitempty" doc:"Name servers that were asked for it; absent: none yet, or this node does not ask them."`
-	Agreeing  int               `json:"agreeing,omitempty" doc:"Of these, those whose last answer was the wanted one."`
-	Held      int               `json:"overridden" doc:"Endpoints under an override."`
-	Answer    []string          `json:"answer" nullable:"false" doc:"Addresses, and names of aliases or the fallback, that may be answered now; with place, to any client."`
-	Clients   []string          `json:"clients" nullable:"false" doc:"Addresses or names that clients get: the answer of rota's own name server, and what the DNS of each publisher had when rota read it last, and what name servers that lag were last seen to answer. Empty: nothing, or blocked says that it is not known."`
-	Untouched []string          `json:"untouched,omitempty" doc:"Record types that the publishers neither write nor read, because the endpoints lack verdicts. Clients also get any existing records of these types."`
-	Blocked   string            `json:"blocked,omitempty" enum:"pending,held,failing,unread,standby,frozen,dry-run,released" doc:"Why clients may get something else than the answer: the state of the publisher. Absent: they get the answer."`
-	Obstacle  string            `json:"obstacle,omitempty" doc:"The same in words for people."`
-	Dead      []string          `json:"dead,omitempty" doc:"Addresses or aliases that clients get although they fail their checks. The first of the notes says why."`
-	Replaced  []string          `json:"replaced,omitempty" doc:"Addresses that were removed from the configuration, and serve until a configured endpoint is up."`
-	Lost      string            `json:"lost_family,omitempty" enum:"IPv4,IPv6" doc:"The address family that has left the answer because all its endpoints are down, while the other one has some that are up."`
-	Notes     []string          `json:"notes,omitempty" doc:"What is unusual about the answer, and what ends it, in words for people."`
-	TTL       uint32            `json:"ttl" doc:"Seconds."`
-	ModeA     selection.Mode    `json:"mode_a"`
-	ModeAAAA  selection.Mode    `json:"mode_aaaa"`
-	OnAllDown rota.OnAllDown    `json:"on_all_down"`
-	Zone      string            `json:"zone,omitempty"`
-	Publish   []string          `json:"publish" nullable:"false" doc:"Publishers by name; dns is rota's own name server."`
-	Labels    map[string]string `json:"labels,omitempty"`
-	Failing   []string          `json:"failing,omitempty" doc:"Endpoints that are down, drain by their own word, or are up again and held by min_hold, and why; not those of which a person has spoken."`
-	Unprobed  []string          `json:"unprobed,omitempty" doc:"Endpoints that a vantage cannot probe, or learns nothing of, and why: they are not what fails."`
-	Unsaid    []string          `json:"unsaid,omitempty" doc:"Endpoints with a check of type agent of which nobody says how they are; only who leads knows."`
-	Undecided []string          `json:"undecided,omitempty" doc:"Endpoints that some vantages find down, while neither down nor up has enough votes for a verdict, so that the last one stands; and why."`
-	Observed  []string          `json:"observed,omitempty" doc:"Endpoints that a check with role observe finds down, and why: it decides nothing."`
-	Unstable  []string          `json:"unstable,omitempty" doc:"Endpoints that stay up although many probes of this node fail."`
-	Trials    []string          `json:"on_trial,omitempty" doc:"Checks that no endpoint has passed since they are new or ask something else: that they say down does not count."`
-	Disabled  time.Time         `json:"disabled,omitzero" doc:"While it is disabled: since when."`
-	Changed   time.Time         `json:"changed,omitzero" doc:"When the answer last changed."`
-	Event     uint64            `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
-	Similar   int               `json:"similar,omitempty" doc:"With brief, and in the overview: so many more services are not listed. They are wholly up, with as many endpoints and the same publishers; in the overview they may also have the same problem and the same counts."`
+	Service   string                 `json:"service" doc:"Domain name, without the trailing dot."`
+	Status    selection.ServiceState `json:"status" doc:"What is answered in panic, also of a service that is down, say mode_a and mode_aaaa: rota status writes it as PANIC (keep) and DOWN, PANIC (keep)."`
+	Level     problem.Level          `json:"level,omitempty" enum:"outage,warning,unknown,note,ok" doc:"The worst level of the problems that affect it. With a check on trial, or without a publisher, it is at least warning."`
+	Endpoints int                    `json:"endpoints"`
+	Up        int                    `json:"up"`
+	Down      int                    `json:"down"`
+	Draining  int                    `json:"draining" doc:"Endpoints that say themselves that they drain."`
+	Unknown   int                    `json:"unknown"`
+	Servers   int                    `json:"servers,omitempty" doc:"Name servers that were asked for it; absent: none yet, or this node does not ask them."`
+	Agreeing  int                    `json:"agreeing,omitempty" doc:"Of these, those whose last answer was the wanted one."`
+	Held      int                    `json:"overridden" doc:"Endpoints under an override."`
+	Answer    []string               `json:"answer" nullable:"false" doc:"Addresses, and names of aliases or the fallback, that may be answered now; with place, to any client."`
+	Clients   []string               `json:"clients" nullable:"false" doc:"Addresses or names that clients get: the answer of rota's own name server, and what the DNS of each publisher had when rota read it last, and what name servers that lag were last seen to answer. Empty: nothing, or blocked says that it is not known."`
+	Untouched []string               `json:"untouched,omitempty" doc:"Record types that the publishers neither write nor read, because the endpoints lack verdicts. Clients also get any existing records of these types."`
+	Blocked   ZoneState              `json:"blocked,omitempty" except:"in-step" doc:"Why clients may get something else than the answer: the state of the publisher. Absent: they get the answer."`
+	Obstacle  string                 `json:"obstacle,omitempty" doc:"The same in words for people."`
+	Dead      []string               `json:"dead,omitempty" doc:"Addresses or aliases that clients get although they fail their checks. The first of the notes says why."`
+	Replaced  []string               `json:"replaced,omitempty" doc:"Addresses that were removed from the configuration, and serve until a configured endpoint is up."`
+	Lost      string                 `json:"lost_family,omitempty" enum:"IPv4,IPv6" doc:"The address family that has left the answer because all its endpoints are down, while the other one has some that are up."`
+	Notes     []string               `json:"notes,omitempty" doc:"What is unusual about the answer, and what ends it, in words for people."`
+	TTL       uint32                 `json:"ttl" doc:"Seconds."`
+	ModeA     selection.Mode         `json:"mode_a"`
+	ModeAAAA  selection.Mode         `json:"mode_aaaa"`
+	OnAllDown rota.OnAllDown         `json:"on_all_down"`
+	Zone      string                 `json:"zone,omitempty"`
+	Publish   []string               `json:"publish" nullable:"false" doc:"Publishers by name; dns is rota's own name server."`
+	Labels    map[string]string      `json:"labels,omitempty"`
+	Failing   []string               `json:"failing,omitempty" doc:"Endpoints that are down, drain by their own word, or are up again and held by min_hold, and why; not those of which a person has spoken."`
+	Unprobed  []string               `json:"unprobed,omitempty" doc:"Endpoints that a vantage cannot probe, or learns nothing of, and why: they are not what fails."`
+	Unsaid    []string               `json:"unsaid,omitempty" doc:"Endpoints with a check of type agent of which nobody says how they are; only who leads knows."`
+	Undecided []string               `json:"undecided,omitempty" doc:"Endpoints that some vantages find down, while neither down nor up has enough votes for a verdict, so that the last one stands; and why."`
+	Observed  []string               `json:"observed,omitempty" doc:"Endpoints that a check with role observe finds down, and why: it decides nothing."`
+	Unstable  []string               `json:"unstable,omitempty" doc:"Endpoints that stay up although many probes of this node fail."`
+	Trials    []string               `json:"on_trial,omitempty" doc:"Checks that no endpoint has passed since they are new or ask something else: that they say down does not count."`
+	Disabled  time.Time              `json:"disabled,omitzero" doc:"While it is disabled: since when."`
+	Changed   time.Time              `json:"changed,omitzero" doc:"When the answer last changed."`
+	Event     uint64                 `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
+	Similar   int                    `json:"similar,omitempty" doc:"With brief, and in the overview: so many more services are not listed. They are wholly up, with as many endpoints and the same publishers; in the overview they may also have the same problem and the same counts."`
 
 	Served Served `json:"served,omitzero" doc:"What its clients get."`
 
@@ -84,7 +85,7 @@ type ServiceView struct {
 
 // Severity orders services by their status: the worst has the lowest number.
 func (s *ServiceView) Severity() int {
-	return slices.Index([]string{"down", "panic", "empty", "degraded", "warmup", "disabled", "up"}, s.Status)
+	return slices.Index([]selection.ServiceState{selection.ServiceDown, selection.ServicePanic, selection.ServiceEmpty, selection.ServiceDegraded, selection.ServiceWarmup, selection.ServiceDisabled, selection.ServiceUp}, s.Status)
 }
 
 // ServiceDetail is a service with its endpoints.
@@ -131,7 +132,7 @@ func (v *View) Service(svc *rota.Service) ServiceView {
 // describe is Service without the level.
 func (v *View) describe(svc *rota.Service) ServiceView {
 	out := ServiceView{
-		Service: svc.Name.Short(), Status: "empty", TTL: svc.TTL, OnAllDown: svc.Safety.OnAllDown.Word(), Zone: shortName(svc.Zone),
+		Service: svc.Name.Short(), Status: selection.ServiceEmpty, TTL: svc.TTL, OnAllDown: svc.Safety.OnAllDown.Word(), Zone: shortName(svc.Zone),
 		Publish: slices.Clone(svc.Publish), Labels: svc.Labels, Answer: []string{}, Clients: []string{},
 		Place: svc.Policy.Place, Sticky: svc.Policy.Pick == rota.PickSticky,
 	}
@@ -185,7 +186,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 		default:
 			reason, onTrial := v.downReason(svc.Name, e)
 			failing.add(e, reason)
-			if onTrial && out.Status == "up" {
+			if onTrial && out.Status == selection.ServiceUp {
 				out.FailsOnTrial = true
 			}
 		}
@@ -238,7 +239,7 @@ func (v *View) setNotes(t *serviceTrouble, written bool, out *ServiceView) {
 		}
 	}
 	if replaced := sel.Replaced(); len(replaced) > 0 {
-		out.Replaced = stringsOf(replaced)
+		out.Replaced = humanize.Strings(replaced)
 		if svc.Policy.Failback.IsStrict() && sel.FailedOverTo() != 0 {
 			note("clients still get " + humanize.Names(out.Replaced, maxNamed) + " (no longer configured or checked), because no configured standby is up")
 		} else if v.newEndpointsAreOverdue(svc.Name) {
@@ -264,7 +265,7 @@ func (v *View) setNotes(t *serviceTrouble, written bool, out *ServiceView) {
 	}
 	out.Notes = append(out.Notes, switchedOffNotes(svc)...)
 	out.AnswerCuts = v.cutsOf(svc)
-	out.Notes = append(out.Notes, stringsOf(out.Cuts)...)
+	out.Notes = append(out.Notes, humanize.Strings(out.Cuts)...)
 }
 
 // checksOnTrial returns the names of the service's checks that no endpoint has passed yet.
@@ -291,7 +292,7 @@ func (v *View) setPolicy(svc *rota.Service, sel *selection.Selection, health rot
 	if f := failoverOf(v.State, svc, sel); f.Priority != 0 {
 		out.FailedOverTo, out.FailedOverSites, out.AwaitsFailback = f.Priority, f.Sites, IsFailbackDue(svc, sel)
 	}
-	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, stringsOf(Surplus(svc, sel))
+	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, humanize.Strings(Surplus(svc, sel))
 	for _, note := range []string{failbackNote(out, svc.Policy.Failback.IsStrict()), unexpectedNote(svc, sel)} {
 		if note != "" {
 			out.Notes = append(out.Notes, note)
@@ -306,15 +307,15 @@ func (v *View) setPolicy(svc *rota.Service, sel *selection.Selection, health rot
 // the key `state` is meant to stay, and a service that is always degraded would hide its real failures.
 func countService(
 	st *state.State, svc *rota.Service, sel *selection.Selection, now time.Time,
-) (word string, health rota.StatusCounts, overridden int) {
+) (word selection.ServiceState, health rota.StatusCounts, overridden int) {
 	health, overridden = countByHealth(st, svc, sel, now)
 	word = selection.ServiceStatus(sel, health, overridden)
-	if word != "degraded" || !slices.ContainsFunc(svc.Endpoints, rota.HasState) {
+	if word != selection.ServiceDegraded || !slices.ContainsFunc(svc.Endpoints, rota.HasState) {
 		return word, health, overridden
 	}
 	healthInUse, overriddenInUse := countByHealth(st, withoutSwitchedOff(svc, sel), sel, now)
-	if selection.ServiceStatus(sel, healthInUse, overriddenInUse) == "up" {
-		word = "up"
+	if selection.ServiceStatus(sel, healthInUse, overriddenInUse) == selection.ServiceUp {
+		word = selection.ServiceUp
 	}
 	return word, health, overridden
 }
@@ -332,21 +333,23 @@ func countByHealth(
 
 // statusWord returns ServiceView.Status. counted and health are from countService. The endpoints alone do not tell the
 // status while rota itself keeps the answer from following them.
-func (v *View) statusWord(t *serviceTrouble, served *Served, counted string, health rota.StatusCounts) string {
+func (v *View) statusWord(
+	t *serviceTrouble, served *Served, counted selection.ServiceState, health rota.StatusCounts,
+) selection.ServiceState {
 	isKept := v.State.Frozen() != nil || v.nodeFreeze != nil || v.withheld[t.Name]
 	switch {
-	case !isKept, counted == "disabled", counted == "empty":
+	case !isKept, counted == selection.ServiceDisabled, counted == selection.ServiceEmpty:
 		return counted
-	case served.failsForAll() && (counted == "up" || counted == "degraded" || t.hasRecovered):
-		return "down"
-	case counted == "up" && t.awaitsThaw():
-		return "degraded"
+	case served.failsForAll() && (counted == selection.ServiceUp || counted == selection.ServiceDegraded || t.hasRecovered):
+		return selection.ServiceDown
+	case counted == selection.ServiceUp && t.awaitsThaw():
+		return selection.ServiceDegraded
 	case !t.hasRecovered:
 		return counted
 	case served.Gets.IsOutage() || health.Up+health.ExpectedDown < health.Total() || len(t.taken) > 0:
-		return "degraded"
+		return selection.ServiceDegraded
 	}
-	return "up"
+	return selection.ServiceUp
 }
 
 // withoutSwitchedOff returns a copy of a service without the endpoints that the key `state` keeps out of the answer.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // A dead host or site hits thousands of services in the same way. Only the first of them is examined, and the result counts for the others.
@@ -203,7 +204,7 @@ func (v *View) BriefServices() []ServiceView {
 }
 
 // Overview returns Problems, and a brief list in which services with the same problem are similar, too.
-func (v *View) Overview() ([]ServiceView, []Problem) {
+func (v *View) Overview() ([]ServiceView, []problem.Problem) {
 	in := v.situation()
 	classes := in.classes()
 	found := in.problems(classes)
@@ -231,7 +232,8 @@ type similarity struct {
 	problem int // position from 1 among those that are returned
 
 	endpoints             int // this and the rest: of the other services
-	publish, blocked      string
+	publish               string
+	blocked               ZoneState
 	getAnswer, getNothing bool
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -91,7 +92,7 @@ func drawReport(t *rapid.T, st *state.State) *rota.Report {
 
 // drawZone returns the zone of a publisher that has written the answers of one of two states.
 func drawZone(t *rapid.T, states ...*state.State) []PublisherStatus {
-	z := PublishedZone{Zone: "example.org.", State: rapid.SampledFrom([]string{"in-step", "in-step", "failing"}).Draw(t, "zone"), Read: states[0].At()}
+	z := PublishedZone{Zone: "example.org.", State: rapid.SampledFrom([]ZoneState{"in-step", "in-step", "failing"}).Draw(t, "zone"), Read: states[0].At()}
 	for n := range states[0].ServiceList().Names() {
 		if st := states[rapid.IntRange(0, 9).Draw(t, "written")/9]; st.Selection(n) != nil {
 			for _, w := range st.WantsOf(st.Service(n), rota.DefaultPlace) {
@@ -132,7 +133,7 @@ func TestSimilarServicesAreToldAsIfEachWasExamined(t *testing.T) {
 			}
 			reports, publishers := []*rota.Report{drawReport(t, st)}, drawZone(t, st, before)
 			v := (&Sources{
-				Node: "a", State: func() *state.State { return st }, Now: func() time.Time { return st.At().Add(passingFor) },
+				Node: "a", State: func() *state.State { return st }, Now: func() time.Time { return st.At().Add(problem.PassingFor) },
 				Reports: func() []*rota.Report { return reports }, Publishers: func() []PublisherStatus { return publishers },
 			}).View()
 			in := v.situation()

@@ -89,7 +89,7 @@ func TestSwitchedOffEndpointDegradesNoService(t *testing.T) {
 			x.Override(time.Minute, "tom", "deploy", rota.ActionDrain, statustest.API, address)
 		}
 		services, _ := x.Sources.View().Overview()
-		if got := services[0].Status; got != c.want {
+		if got := services[0].Status; string(got) != c.want {
 			t.Errorf("%s: the service is %s, want %s", what, got, c.want)
 		}
 		statustest.Mentions(t, services[0].Notes, off+": switched off by `state: "+string(c.state))

@@ -1,13 +1,13 @@
 package status
 
 import (
-	"fmt"
 	"iter"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -62,13 +62,13 @@ func (in *situation) shiftProblems(services iter.Seq[*rota.Service]) (out []Find
 			continue
 		}
 		name := svc.Name.Short()
-		p := Problem{
-			Kind: problemAborted, Subject: name, Service: name, Since: x.Ended,
+		p := problem.Problem{
+			Kind: problem.KindAborted, Subject: name, Service: name, Since: x.Ended,
 			Next: state.ShiftBackCommand(svc.Name), Ends: true,
 		}
-		p.addCause(sentence(text.Hide(x.Summary()))) // it names a check with its secrets, and receivers get the text as it is
-		p.addEffect("The shift does not resume by itself. " + sentence(clientsGetText(in.view, svc.Name)))
-		p.addText("The shift was ordered by " + x.Author + inQuotes(x.Reason) + ". Now `--back` only ends this warning.")
+		p.AddCause(sentence(text.Hide(x.Summary()))) // it names a check with its secrets, and receivers get the text as it is
+		p.AddEffect("The shift does not resume by itself. " + sentence(clientsGetText(in.view, svc.Name)))
+		p.AddText("The shift was ordered by " + x.Author + humanize.InQuotes(x.Reason) + ". Now `--back` only ends this warning.")
 		out = append(out, Finding{Problem: p, shift: x})
 	}
 	return out
@@ -100,37 +100,4 @@ func (in *situation) abortedShifts(f *Finding) (out []rota.Name) {
 		}
 	}
 	return out
-}
-
-// shiftOrderText describes an order in the log of changes.
-func shiftOrderText(o *rota.ShiftOrder) string {
-	if o.Back {
-		return "shift " + o.Service.Short() + " back"
-	}
-	words := fmt.Sprintf("shift %d %% of %s to %s", o.Percent, o.Service.Short(), o.Target())
-	if o.Over > 0 {
-		words += " over " + humanize.Span(o.Over)
-	}
-	if o.For > 0 {
-		words += " for " + humanize.Span(o.For)
-	}
-	return text.Clean(words)
-}
-
-// shiftSummary says how a transition has changed a shift, or returns "".
-func shiftSummary(t *explain.Transition) string {
-	if t.Shift == nil {
-		return ""
-	}
-	return text.Clean(humanize.CheckText(t.Shift.Summary()))
-}
-
-// shiftChanges says what an event has done to shifts without a person.
-func shiftChanges(r *explain.Record) (out []string) {
-	for i := range r.Transitions {
-		if t := &r.Transitions[i]; t.Shift != nil && r.Event.Kind != state.EventShift {
-			out = append(out, t.Service.Short()+": "+shiftSummary(t))
-		}
-	}
-	return slices.Compact(out) // each address family has a transition
 }

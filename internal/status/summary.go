@@ -10,16 +10,17 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
 // Summary is what clients notice and why. All of it is from one state, so that the parts of a page do not contradict each other.
 type Summary struct {
-	Level      Level                    // of the one service, or of the whole installation
+	Level      problem.Level            // of the one service, or of the whole installation
 	Services   []ServiceView            // a brief list
 	Impacts    map[string]Impact        // of these, by service
-	Problems   []Problem                // all, the worst first; their texts may be missing
+	Problems   []problem.Problem        // all, the worst first; their texts may be missing
 	Incidents  []Incident               // the worst ones
 	Omitted    int                      // number of the other incidents
 	HostsDown  []string                 // the addresses that fail their checks and have no override, sorted
@@ -59,7 +60,7 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 		out.Level = WorstLevel(out.Services, problemsIn(found))
 	} else {
 		out.Level = out.Services[0].Level
-		found = slices.DeleteFunc(found, func(f Finding) bool { return !f.Affects()(&out.Services[0]) })
+		found = slices.DeleteFunc(found, func(f Finding) bool { return !Affects(&f.Problem)(&out.Services[0]) })
 	}
 	out.Problems, out.CrashLoop = problemsIn(found), in.crashLoop(classes, found)
 	unknown := in.unknownAnswers()
@@ -138,7 +139,7 @@ type Total struct {
 
 // Totals counts services and their endpoints.
 func Totals(all []ServiceView) (services, endpoints Total) {
-	count := map[string]int{}
+	count := map[selection.ServiceState]int{}
 	total, up, down, expected, overridden := 0, 0, 0, 0, 0
 	for i := range all {
 		s, n := &all[i], 1+all[i].Similar
@@ -158,13 +159,13 @@ func Totals(all []ServiceView) (services, endpoints Total) {
 		}
 		return cmp.Or(strings.Join(out, ", "), "0 up")
 	}
-	services = Total{humanize.Count(CountServices(all), "service"), list(count["up"], []state{
-		{count["degraded"], "degraded"},
-		{count["panic"], "in panic"},
-		{count["down"], "down"},
-		{count["empty"], "empty"},
-		{count["warmup"], "in warmup"},
-		{count["disabled"], "disabled"},
+	services = Total{humanize.Count(CountServices(all), "service"), list(count[selection.ServiceUp], []state{
+		{count[selection.ServiceDegraded], "degraded"},
+		{count[selection.ServicePanic], "in panic"},
+		{count[selection.ServiceDown], "down"},
+		{count[selection.ServiceEmpty], "empty"},
+		{count[selection.ServiceWarmup], "in warmup"},
+		{count[selection.ServiceDisabled], "disabled"},
 	})}
 	endpoints = Total{humanize.Count(total, "endpoint"), list(up, []state{{down - expected, "down"}, {expected, "down as expected"}, {overridden, "with an override"}})}
 	return services, endpoints
@@ -231,7 +232,7 @@ func unresolvable(z *witness.ProofZone, code string) bool {
 		if s.Origin {
 			continue
 		}
-		if public++; s.State == "lame" || s.State == "silent" {
+		if public++; s.State == witness.ServerLame || s.State == witness.ServerSilent {
 			lame++
 		}
 	}
@@ -241,7 +242,7 @@ func unresolvable(z *witness.ProofZone, code string) bool {
 // impact returns the impact on a service, of which s is the view.
 func (v *View) impact(svc *rota.Service, s *ServiceView, faults dnsFaults) Impact {
 	out := impactOf(s, v.checked(svc), faults.isStale(svc.Name))
-	unwritten := s.Blocked == "failing" && slices.ContainsFunc(v.outlets(svc), func(o outlet) bool { return o.known && len(o.has) == 0 })
+	unwritten := s.Blocked == ZoneFailing && slices.ContainsFunc(v.outlets(svc), func(o outlet) bool { return o.known && len(o.has) == 0 })
 	unreachable := len(s.Unreachable) > 0 && slices.ContainsFunc(v.brokenPaths(svc), func(b brokenPath) bool { return b.inUse })
 	if unwritten || unreachable {
 		return min(out, ImpactMaybeDead)
@@ -251,33 +252,33 @@ func (v *View) impact(svc *rota.Service, s *ServiceView, faults dnsFaults) Impac
 
 // impactOf returns the impact on a service whose name is answered. checked is what evidence.checked returns; stale means that a name server of its zone has wrong records.
 func impactOf(s *ServiceView, checked Impact, stale bool) Impact {
-	inSync := s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending"
+	inSync := s.Blocked == "" || s.Blocked == ZoneStandby || s.Blocked == ZonePending
 	stale = stale && s.Agreeing < s.Servers
 	usesFallback := s.ModeA == selection.ModeFallback || s.ModeAAAA == selection.ModeFallback
 	switch served := &s.Served; {
-	case served.Gets == GetsNothing && usesFallback && len(s.Dead) == 0 && inSync && !stale:
+	case served.Gets == problem.GetsNothing && usesFallback && len(s.Dead) == 0 && inSync && !stale:
 		return ImpactFallback
-	case served.Gets == GetsNothing && served.Family != "":
+	case served.Gets == problem.GetsNothing && served.Family != "":
 		return ImpactFamilyDown
-	case served.Gets == GetsNothing && served.Place == "":
+	case served.Gets == problem.GetsNothing && served.Place == "":
 		return ImpactDown
 	case served.Gets.IsOutage():
 		return ImpactDead
 	case len(s.Replaced) > 0:
 		return ImpactUnknown
-	case s.Down > s.ExpectedDown && (stale || s.Blocked == "failing" && len(s.Clients) == 0):
+	case s.Down > s.ExpectedDown && (stale || s.Blocked == ZoneFailing && len(s.Clients) == 0):
 		return ImpactMaybeDead
-	case s.Status == "panic" && !served.IsLastResort():
+	case s.Status == selection.ServicePanic && !served.IsLastResort():
 		return ImpactPanic
-	case s.Status == "warmup", s.Blocked == "unread":
+	case s.Status == selection.ServiceWarmup, s.Blocked == ZoneUnread:
 		return ImpactUnknown
 	case !inSync, stale:
 		return ImpactNotInSync
-	case s.Status == "disabled":
+	case s.Status == selection.ServiceDisabled:
 		return ImpactUnchecked
 	case len(s.Undecided)+len(s.Trials) > 0:
 		return ImpactUnknown
-	case s.Blocked == "pending":
+	case s.Blocked == ZonePending:
 		return min(checked, ImpactUpdating)
 	}
 	return checked
@@ -309,7 +310,7 @@ func (v *evidence) checked(svc *rota.Service) Impact {
 func (in *situation) unvotedServices() map[rota.Name]bool {
 	var lists [][]*rota.Opinion
 	for _, x := range in.vantages.Items {
-		if x.State == "voting" {
+		if x.State == VantageVoting {
 			lists = append(lists, in.view.reportOf(x.Vantage).Opinions)
 		}
 	}

@@ -101,7 +101,7 @@ func TestImpactOfNameServers(t *testing.T) {
 		return func(x *statustest.Cluster) {
 			z := witness.ProofZone{Publisher: rota.Embedded, Zone: "example.org", Findings: []witness.ProofFinding{{Code: code, Server: "ns2", Text: "fails"}}}
 			for _, state := range states {
-				z.Servers = append(z.Servers, witness.ProofServer{State: state})
+				z.Servers = append(z.Servers, witness.ProofServer{State: witness.ServerState(state)})
 			}
 			other := z
 			other.Zone = "example.net"

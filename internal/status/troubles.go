@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -15,112 +16,112 @@ import (
 
 // troubleRow says how a trouble counts when it becomes a problem of the kind node.
 type troubleRow struct {
-	level    Level
+	level    problem.Level
 	scope    troubleScope
 	patience time.Duration // as Kind.Patience
 }
 
 // unknownTrouble is the row for a kind that only another release knows. It warns too much rather than too little.
-var unknownTrouble = troubleRow{LevelWarning, harmsAll, doubtPatience}
+var unknownTrouble = troubleRow{problem.LevelWarning, harmsAll, problem.DoubtPatience}
 
 // troubleRows has every kind of trouble that is not in troublesShownAs.
 var troubleRows = map[rota.TroubleKind]troubleRow{
-	rota.TroubleTiedVotes:    {LevelWarning, harmsNone, doubtPatience},
-	rota.TroubleMissingVotes: {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleTwoClusters:  {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleStillAlone:   {LevelWarning, harmsAll, 0}, // a note until it is overdue; see markAsWait
-	rota.TroubleUnfitLeader:  {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleOrderDropped: {LevelWarning, harmsAll, doubtPatience},
+	rota.TroubleTiedVotes:    {problem.LevelWarning, harmsNone, problem.DoubtPatience},
+	rota.TroubleMissingVotes: {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleTwoClusters:  {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleStillAlone:   {problem.LevelWarning, harmsAll, 0}, // a note until it is overdue; see markAsWait
+	rota.TroubleUnfitLeader:  {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleOrderDropped: {problem.LevelWarning, harmsAll, problem.DoubtPatience},
 
-	rota.TroubleSilent: {LevelWarning, harmsNone, doubtPatience},
-	rota.TroubleStale:  {LevelWarning, harmsNone, doubtPatience},
+	rota.TroubleSilent: {problem.LevelWarning, harmsNone, problem.DoubtPatience},
+	rota.TroubleStale:  {problem.LevelWarning, harmsNone, problem.DoubtPatience},
 
-	rota.TroubleWasCutOff:         {LevelWarning, harmsNone, 0}, // only receivers hear of it, when it is over
-	rota.TroubleProbesLate:        {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleDuplicateReporter: {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleHealthd:           {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleSiteVantages:      {LevelNote, harmsNone, doubtPatience},
-	rota.TroubleClock:             {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleWallClock:         {LevelWarning, harmsAll, doubtPatience},
+	rota.TroubleWasCutOff:         {problem.LevelWarning, harmsNone, 0}, // only receivers hear of it, when it is over
+	rota.TroubleProbesLate:        {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleDuplicateReporter: {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleHealthd:           {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleSiteVantages:      {problem.LevelNote, harmsNone, problem.DoubtPatience},
+	rota.TroubleClock:             {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleWallClock:         {problem.LevelWarning, harmsAll, problem.DoubtPatience},
 
-	rota.TroubleNotAdded:       {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleJoinFailed:     {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleAwaitsVote:     {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleForeignCluster: {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleDuplicateID:    {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleMemberData:     {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleMissingEvents:  {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleOlderNode:      {LevelWarning, harmsAll, doubtPatience},
+	rota.TroubleNotAdded:       {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleJoinFailed:     {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleAwaitsVote:     {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleForeignCluster: {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleDuplicateID:    {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleMemberData:     {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleMissingEvents:  {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleOlderNode:      {problem.LevelWarning, harmsAll, problem.DoubtPatience},
 
-	rota.TroubleEventLog:     {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleStateFile:    {LevelWarning, harmsNone, doubtPatience},
-	rota.TroubleIdentityFile: {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleSnapshot:     {LevelWarning, harmsNone, doubtPatience}, // a disk that fills up becomes the trouble event_log
-	rota.TroubleDamagedFile:  {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleLogFile:      {LevelWarning, harmsNone, doubtPatience},
+	rota.TroubleEventLog:     {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleStateFile:    {problem.LevelWarning, harmsNone, problem.DoubtPatience},
+	rota.TroubleIdentityFile: {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleSnapshot:     {problem.LevelWarning, harmsNone, problem.DoubtPatience}, // a disk that fills up becomes the trouble event_log
+	rota.TroubleDamagedFile:  {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleLogFile:      {problem.LevelWarning, harmsNone, problem.DoubtPatience},
 
-	rota.TroubleConfigRefused:        {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleConfigIncludeMissing: {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleConfigNeedsRestart:   {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleConfigPartial:        {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleConfigDiffers:        {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleAddedMisfits:         {LevelWarning, harmsConcerned, doubtPatience},
+	rota.TroubleConfigRefused:        {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleConfigIncludeMissing: {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleConfigNeedsRestart:   {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleConfigPartial:        {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleConfigDiffers:        {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleAddedMisfits:         {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
 
-	rota.TroubleNodeCertificate:     {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleCertificateFiles:    {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleCAFiles:             {LevelWarning, harmsNone, doubtPatience}, // only nodes and agents that want to join need them
-	rota.TroubleCAReplaced:          {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleCAChange:            {LevelWarning, harmsNone, doubtPatience},
-	rota.TroubleCAChangeInterrupted: {LevelWarning, harmsNone, doubtPatience},
-	rota.TroubleACMENoCertificate:   {LevelWarning, harmsNone, doubtPatience},
-	rota.TroubleACMERenewal:         {LevelWarning, harmsNone, doubtPatience},
-	rota.TroubleAPICertificate:      {LevelWarning, harmsNone, doubtPatience},
-	rota.TroubleAPIListen:           {LevelWarning, harmsNone, doubtPatience},
-	rota.TroubleReceiver:            {LevelWarning, harmsNone, doubtPatience},
+	rota.TroubleNodeCertificate:     {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleCertificateFiles:    {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleCAFiles:             {problem.LevelWarning, harmsNone, problem.DoubtPatience}, // only nodes and agents that want to join need them
+	rota.TroubleCAReplaced:          {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleCAChange:            {problem.LevelWarning, harmsNone, problem.DoubtPatience},
+	rota.TroubleCAChangeInterrupted: {problem.LevelWarning, harmsNone, problem.DoubtPatience},
+	rota.TroubleACMENoCertificate:   {problem.LevelWarning, harmsNone, problem.DoubtPatience},
+	rota.TroubleACMERenewal:         {problem.LevelWarning, harmsNone, problem.DoubtPatience},
+	rota.TroubleAPICertificate:      {problem.LevelWarning, harmsNone, problem.DoubtPatience},
+	rota.TroubleAPIListen:           {problem.LevelWarning, harmsNone, problem.DoubtPatience},
+	rota.TroubleReceiver:            {problem.LevelWarning, harmsNone, problem.DoubtPatience},
 
-	rota.TroubleDNSAddressAbsent: {LevelWarning, harmsOwnNameServer, doubtPatience},
-	rota.TroubleStrictCatchingUp: {LevelNote, harmsNone, doubtPatience},
-	rota.TroubleStrictUnknown:    {LevelOutage, harmsConcerned, 0}, // the node reports it only after an ordinary start would be over
-	rota.TroubleZonesRefused:     {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleZoneDiffers:      {LevelWarning, harmsOwnNameServer, doubtPatience}, // likewise
-	rota.TroubleTransfersHeld:    {LevelWarning, harmsConcerned, doubtPatience},
-	rota.TroubleDNSSECKeyFile:    {LevelWarning, harmsSignedZones, doubtPatience},
-	rota.TroubleDNSSECKeyMissing: {LevelWarning, harmsSignedZones, doubtPatience},
-	rota.TroubleSignatures:       {LevelWarning, harmsSignedZones, doubtPatience},
-	rota.TroubleGeoIP:            {LevelNote, harmsNone, doubtPatience},
+	rota.TroubleDNSAddressAbsent: {problem.LevelWarning, harmsOwnNameServer, problem.DoubtPatience},
+	rota.TroubleStrictCatchingUp: {problem.LevelNote, harmsNone, problem.DoubtPatience},
+	rota.TroubleStrictUnknown:    {problem.LevelOutage, harmsConcerned, 0}, // the node reports it only after an ordinary start would be over
+	rota.TroubleZonesRefused:     {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleZoneDiffers:      {problem.LevelWarning, harmsOwnNameServer, problem.DoubtPatience}, // likewise
+	rota.TroubleTransfersHeld:    {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
+	rota.TroubleDNSSECKeyFile:    {problem.LevelWarning, harmsSignedZones, problem.DoubtPatience},
+	rota.TroubleDNSSECKeyMissing: {problem.LevelWarning, harmsSignedZones, problem.DoubtPatience},
+	rota.TroubleSignatures:       {problem.LevelWarning, harmsSignedZones, problem.DoubtPatience},
+	rota.TroubleGeoIP:            {problem.LevelNote, harmsNone, problem.DoubtPatience},
 
-	rota.TroubleCannotWrite:      {LevelWarning, harmsConcerned, doubtPatience},
-	rota.TroublePublisherMissing: {LevelWarning, harmsConcerned, doubtPatience},
-	rota.TroublePublisherDiffers: {LevelWarning, harmsConcerned, doubtPatience},
+	rota.TroubleCannotWrite:      {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
+	rota.TroublePublisherMissing: {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
+	rota.TroublePublisherDiffers: {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
 
-	rota.TroubleOverwritten: {LevelWarning, harmsNone, doubtPatience},
+	rota.TroubleOverwritten: {problem.LevelWarning, harmsNone, problem.DoubtPatience},
 
-	rota.TroubleAliasesDown:       {LevelWarning, harmsConcerned, doubtPatience},
-	rota.TroubleLookupFailed:      {LevelWarning, harmsConcerned, doubtPatience},
-	rota.TroubleUnusableAddresses: {LevelWarning, harmsConcerned, doubtPatience},
-	rota.TroubleTargetFiles:       {LevelWarning, harmsConcerned, doubtPatience},
-	rota.TroubleUnusedTargets:     {LevelWarning, harmsNone, doubtPatience}, // another definition of each name is in force
-	rota.TroubleSourceDiffers:     {LevelWarning, harmsConcerned, doubtPatience},
+	rota.TroubleAliasesDown:       {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
+	rota.TroubleLookupFailed:      {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
+	rota.TroubleUnusableAddresses: {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
+	rota.TroubleTargetFiles:       {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
+	rota.TroubleUnusedTargets:     {problem.LevelWarning, harmsNone, problem.DoubtPatience}, // another definition of each name is in force
+	rota.TroubleSourceDiffers:     {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
 
-	rota.TroubleKubernetesAccess:     {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleKubernetesUnreadable: {LevelWarning, harmsConcerned, doubtPatience},
-	rota.TroubleKubernetesNamesTaken: {LevelWarning, harmsNone, doubtPatience}, // the objects get no service, and the owner of each name is not disturbed
-	rota.TroubleLease:                {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleLeadFailed:           {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleStateUnreadable:      {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleStateNotStored:       {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleStateTooLarge:        {LevelWarning, harmsAll, doubtPatience},
+	rota.TroubleKubernetesAccess:     {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleKubernetesUnreadable: {problem.LevelWarning, harmsConcerned, problem.DoubtPatience},
+	rota.TroubleKubernetesNamesTaken: {problem.LevelWarning, harmsNone, problem.DoubtPatience}, // the objects get no service, and the owner of each name is not disturbed
+	rota.TroubleLease:                {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleLeadFailed:           {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleStateUnreadable:      {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleStateNotStored:       {problem.LevelWarning, harmsAll, problem.DoubtPatience},
+	rota.TroubleStateTooLarge:        {problem.LevelWarning, harmsAll, problem.DoubtPatience},
 }
 
 // troublesShownAs has the troubles that become problems of another kind, and so have that kind's row in kinds.
-var troublesShownAs = map[rota.TroubleKind]string{
-	rota.TroubleUndecided:            problemUndecided,
-	rota.TroubleNoQuorum:             problemUndecided,
-	rota.TroubleFrozen:               problemFrozen,
-	rota.TroubleAbstains:             problemSilent,
-	rota.TroubleDead:                 problemDead,
-	rota.TroubleLeaderCannotWrite:    problemFailing,
-	rota.TroubleLeaderLacksPublisher: problemFailing,
+var troublesShownAs = map[rota.TroubleKind]problem.Kind{
+	rota.TroubleUndecided:            problem.KindUndecided,
+	rota.TroubleNoQuorum:             problem.KindUndecided,
+	rota.TroubleFrozen:               problem.KindFrozen,
+	rota.TroubleAbstains:             problem.KindSilent,
+	rota.TroubleDead:                 problem.KindDead,
+	rota.TroubleLeaderCannotWrite:    problem.KindFailing,
+	rota.TroubleLeaderLacksPublisher: problem.KindFailing,
 }
 
 func troubleRowOf(kind rota.TroubleKind) troubleRow { return cmp.Or(troubleRows[kind], unknownTrouble) }
@@ -144,35 +145,35 @@ const (
 const maxHarmedServices = 1000
 
 // setHarm sets the scope of a problem to the names that a trouble of this node can harm.
-func (p *Problem) setHarm(st *state.State, t rota.Trouble) {
-	p.Scope = ScopeAll
+func setHarm(p *problem.Problem, st *state.State, t rota.Trouble) {
+	p.Scope = problem.ScopeAll
 	switch troubleRowOf(t.Kind).scope {
 	case harmsNone:
-		p.Scope = ScopeCluster
+		p.Scope = problem.ScopeCluster
 	case harmsOwnNameServer:
-		p.Scope, p.Publisher = ScopePublisher, rota.Embedded
+		p.Scope, p.Publisher = problem.ScopePublisher, rota.Embedded
 	case harmsSignedZones:
-		p.Scope, p.Publisher = ScopePublisher, rota.Embedded
+		p.Scope, p.Publisher = problem.ScopePublisher, rota.Embedded
 		for _, z := range st.Revision().Signed() {
 			p.Zones = append(p.Zones, z.Name.Short())
 		}
 	case harmsConcerned:
 		if t.Concerns != nil {
-			p.setConcerned(st, t.Concerns)
+			setConcerned(p, st, t.Concerns)
 		}
 	}
 }
 
-func (p *Problem) setConcerned(st *state.State, c *rota.Concerned) {
+func setConcerned(p *problem.Problem, st *state.State, c *rota.Concerned) {
 	if c.Publisher != "" {
-		p.Scope, p.Publisher, p.Zones = ScopePublisher, c.Publisher, ShortNames(c.Zones)
+		p.Scope, p.Publisher, p.Zones = problem.ScopePublisher, c.Publisher, rota.ShortNames(c.Zones)
 		return
 	}
 	switch names := concernedServices(st, c); {
 	case len(names) == 0: // for example, a source that has not found a service yet
-		p.Scope = ScopeCluster
+		p.Scope = problem.ScopeCluster
 	case len(names) <= maxHarmedServices:
-		p.Scope, p.Services = ScopeServices, humanize.Distinct(ShortNames(names))
+		p.Scope, p.Services = problem.ScopeServices, humanize.Distinct(rota.ShortNames(names))
 	}
 }
 
@@ -219,7 +220,7 @@ func (v *View) LeaderTroubles() []rota.Trouble {
 	}
 	var out []rota.Trouble
 	in := v.situation()
-	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
+	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problem.KindUndecided {
 		votes := votesText(&in.vantages, "but")
 		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s: too few vantages vote; %s", rota.NothingDecided, votes))
 	}
@@ -230,7 +231,7 @@ func (v *View) LeaderTroubles() []rota.Trouble {
 	}
 	out = append(out, in.foreignTroubles()...)
 	stopped := func(p PublisherStatus) bool {
-		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.Drift+len(z.Held) > 0 || z.State == "failing" })
+		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.Drift+len(z.Held) > 0 || z.State == ZoneFailing })
 	}
 	if !slices.ContainsFunc(v.Publishers, stopped) {
 		return out
@@ -279,7 +280,7 @@ func subjectOf(names []string) (subject string, hasAll bool) {
 func (v *View) writeTroubles() []rota.Trouble {
 	var out []rota.Trouble
 	for _, p := range v.Publishers {
-		failing := immutable.Filter(p.Zones, func(z PublishedZone) bool { return z.State == "failing" && len(z.Names) == 0 })
+		failing := immutable.Filter(p.Zones, func(z PublishedZone) bool { return z.State == ZoneFailing && len(z.Names) == 0 })
 		if len(failing) == 0 || len(out) == maxWriteTroubles {
 			continue
 		}
@@ -315,21 +316,21 @@ func failingZones(t rota.Trouble) []string {
 }
 
 // deadAtLeader returns the problem for a trouble of deadTroubles, in words for another node.
-func deadAtLeader(leader string, t rota.Trouble) Problem {
-	p := Problem{Kind: problemDead, Scope: ScopePublisher, Subject: "the leader " + leader, Node: leader}
+func deadAtLeader(leader string, t rota.Trouble) problem.Problem {
+	p := problem.Problem{Kind: problem.KindDead, Scope: problem.ScopePublisher, Subject: "the leader " + leader, Node: leader}
 	p.Services = strings.Fields(t.Subject)
 	if t.Facts.NamesAll {
-		p.Scope = ScopeServices
+		p.Scope = problem.ScopeServices
 	}
-	p.addEffect(t.Facts.Reason + "; on " + leader + ", " + NextText(t.Facts.Command, t.Facts.Ends) + ".")
+	p.AddEffect(t.Facts.Reason + "; on " + leader + ", " + NextText(t.Facts.Command, t.Facts.Ends) + ".")
 	return p
 }
 
 // failingAtLeader returns the problem for a trouble of writeTroubles. It has the same kind, subject and level as on the
 // leader.
-func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
+func (v *View) failingAtLeader(leader string, t rota.Trouble) problem.Problem {
 	publisher := t.Facts.Publisher
-	p := Problem{Kind: problemFailing, Subject: t.Subject, Publisher: publisher, Node: leader, Next: "rota cluster status"}
+	p := problem.Problem{Kind: problem.KindFailing, Subject: t.Subject, Publisher: publisher, Node: leader, Next: "rota cluster status"}
 	affected := "this DNS"
 	if zones := failingZones(t); len(zones) > 0 {
 		p.Zones = zones
@@ -338,17 +339,17 @@ func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
 	if len(p.Zones) == 1 {
 		p.Zone = p.Zones[0]
 	}
-	p.addCause("It cannot write: " + strings.TrimSuffix(t.Facts.Reason, ".") + ".")
-	p.addEffect("No failover reaches " + affected + " while the leader " + leader + " cannot write.")
+	p.AddCause("It cannot write: " + strings.TrimSuffix(t.Facts.Reason, ".") + ".")
+	p.AddEffect("No failover reaches " + affected + " while the leader " + leader + " cannot write.")
 	if t.Kind == rota.TroubleLeaderLacksPublisher && v.Publishers.Has(publisher) {
-		p.addAdvice("The file of " + v.node + " has the publisher.")
+		p.AddAdvice("The file of " + v.node + " has the publisher.")
 	}
 	return p
 }
 
 // aboutFailingZones returns the Finding.About that failingProblem would give to the zones of p, so that earlier alerts
 // about these zones stay open. A problem without zones concerns all zones of its publisher.
-func (v *View) aboutFailingZones(p *Problem) (about []string) {
+func (v *View) aboutFailingZones(p *problem.Problem) (about []string) {
 	for _, zone := range p.Zones {
 		about = append(about, p.Publisher+" "+zone)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -18,7 +19,7 @@ func wantHarmed(t *testing.T, x *statustest.Cluster, want string) {
 	services, problems := x.Sources.View().Overview()
 	var harmed []string
 	for _, s := range services {
-		if s.Level != status.LevelOK {
+		if s.Level != problem.LevelOK {
 			harmed = append(harmed, strings.Split(s.Service, ".")[0])
 		}
 		if alone := x.Sources.View().Summary(x.State().Service(rota.Name(s.Service + "."))); alone.Level != s.Level {
@@ -28,7 +29,7 @@ func wantHarmed(t *testing.T, x *statustest.Cluster, want string) {
 	if got := strings.Join(harmed, " "); got != want {
 		t.Errorf("the harmed names are %q, want %q:\n%s", got, want, x.List())
 	}
-	if level := status.WorstLevel(services, problems); level.Compare(status.LevelWarning) > 0 {
+	if level := status.WorstLevel(services, problems); level.Compare(problem.LevelWarning) > 0 {
 		t.Errorf("the node has the level %s", level)
 	}
 }

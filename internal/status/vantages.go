@@ -12,19 +12,41 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
+// VantageState says whether the votes of a vantage count.
+//
+//rota:enum
+type VantageState string
+
+const (
+	// VantageVoting means that its votes count.
+	VantageVoting VantageState = "voting"
+
+	// VantageAbstaining means that it reports, but does not trust its own probes.
+	VantageAbstaining VantageState = "abstaining"
+
+	// VantageStale means that its last report is too old to count.
+	VantageStale VantageState = "stale"
+
+	// VantageSilent means that no report was received.
+	VantageSilent VantageState = "silent"
+
+	// VantageUnknown means that its reports go to the leader, and this node is not the leader.
+	VantageUnknown VantageState = "unknown"
+)
+
 // VantageView is the current state of a vantage.
 type VantageView struct {
-	Vantage string    `json:"vantage"`
-	Site    string    `json:"site"`
-	Kind    string    `json:"kind" enum:"node,agent"`
-	State   string    `json:"state" enum:"voting,abstaining,stale,silent,unknown" doc:"unknown: its reports go to the leader, and this node is not it."`
-	Reason  string    `json:"reason,omitempty"`
-	Report  time.Time `json:"last_report,omitzero" doc:"When its last report was taken in; absent: none was, or it is not known here."`
-	Seq     uint64    `json:"seq,omitempty"`
-	Checks  int       `json:"checks" doc:"Targets that it speaks of. While its state is unknown, this and the other counts are 0."`
-	Up      int       `json:"up"`
-	Down    int       `json:"down"`
-	Unknown int       `json:"unknown"`
+	Vantage string       `json:"vantage"`
+	Site    string       `json:"site"`
+	Kind    string       `json:"kind" enum:"node,agent"`
+	State   VantageState `json:"state"`
+	Reason  string       `json:"reason,omitempty"`
+	Report  time.Time    `json:"last_report,omitzero" doc:"When its last report was taken in; absent: none was, or it is not known here."`
+	Seq     uint64       `json:"seq,omitempty"`
+	Checks  int          `json:"checks" doc:"Targets that it speaks of. While its state is unknown, this and the other counts are 0."`
+	Up      int          `json:"up"`
+	Down    int          `json:"down"`
+	Unknown int          `json:"unknown"`
 
 	Draining int  `json:"draining"`
 	Failing  int  `json:"failing" doc:"Of those up, the targets that failed and are not forgiven yet; 0 where its report is not known."`
@@ -65,21 +87,21 @@ func (v *evidence) Vantages(stats []cluster.VantageStats) VantageList {
 	out.Need, _ = count.Needed(count.Voices)
 	maxAge := cmp.Or(spec.Quorum.MaxAge, rota.DefaultMaxAge)
 	for _, c := range spec.Vantages {
-		x := VantageView{Vantage: c.Name, Site: c.Site, Kind: v.kind(c.Name), State: "silent", Reason: "no report was received"}
+		x := VantageView{Vantage: c.Name, Site: c.Site, Kind: v.kind(c.Name), State: VantageSilent, Reason: "no report was received"}
 		if !v.HasAllReports && c.Name != v.node {
-			x.State, x.Reason = "unknown", v.unknownReason()
+			x.State, x.Reason = VantageUnknown, v.unknownReason()
 		}
 		if r := v.reportOf(c.Name); r != nil {
-			x.Report, x.Seq, x.Checks, x.State, x.Reason = r.At, r.Seq, len(r.Opinions), "voting", ""
+			x.Report, x.Seq, x.Checks, x.State, x.Reason = r.At, r.Seq, len(r.Opinions), VantageVoting, ""
 			switch {
 			case r.OutOfContact && r.At.IsZero():
-				x.State, x.Reason = "silent", leader.OutOfContactReason
+				x.State, x.Reason = VantageSilent, leader.OutOfContactReason
 			case r.OutOfContact:
-				x.State, x.Reason = "stale", leader.OutOfContactReason
+				x.State, x.Reason = VantageStale, leader.OutOfContactReason
 			case v.Now.Sub(r.At) > maxAge:
-				x.State, x.Reason = "stale", "its report is older than "+maxAge.String()
+				x.State, x.Reason = VantageStale, "its report is older than "+maxAge.String()
 			case r.Abstain != "":
-				x.State, x.Reason = "abstaining", text.CleanReason("%s", r.Abstain)
+				x.State, x.Reason = VantageAbstaining, text.CleanReason("%s", r.Abstain)
 			}
 		}
 		if i := slices.IndexFunc(stats, func(s cluster.VantageStats) bool { return s.Vantage == c.Name }); i >= 0 && v.HasAllReports {

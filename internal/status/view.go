@@ -12,6 +12,9 @@ import (
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
@@ -33,10 +36,10 @@ type evidence struct {
 	alone         bool     // this node decides alone, so the former votes of others do not count
 	takesNoOrders bool     // with undecided: overrides do not reach it either
 
-	frozenNodes  []string           // the other nodes that are frozen alone
-	failedWrites []rota.Trouble     // what the leader reports of its publishers
-	withheld     map[rota.Name]bool // the names for which this node answers SERVFAIL
-	nodeFaults   map[rota.Name]Gets // see NodeFaults
+	frozenNodes  []string                   // the other nodes that are frozen alone
+	failedWrites []rota.Trouble             // what the leader reports of its publishers
+	withheld     map[rota.Name]bool         // the names for which this node answers SERVFAIL
+	nodeFaults   map[rota.Name]problem.Gets // see NodeFaults
 }
 
 // Sources are what a node knows. State and Now are required. For each other function that is nil, there is no such thing.
@@ -221,7 +224,7 @@ func (v *evidence) readCluster(cluster func() ClusterStatus) {
 	switch v.takesNoOrders = !noQuorum; {
 	case noQuorum:
 		v.undecided = tooFewVotes
-	case p.Kind == problemOutdated:
+	case p.Kind == problem.KindOutdated:
 		v.undecided = "this node receives no new decisions"
 	case c.Leader == "":
 		v.undecided = "no node leads"
@@ -291,8 +294,8 @@ type ClusterHealth struct {
 
 // SetTroubles sets what is wrong with this node and with the others.
 func (h *ClusterHealth) SetTroubles(own, others []rota.Trouble) {
-	h.Trouble, h.Others, h.Troubles = stringsOf(own), stringsOf(others), slices.Concat(own, others)
-	h.TroubleKinds = mapped(own, func(t rota.Trouble) rota.TroubleKind { return t.Kind })
+	h.Trouble, h.Others, h.Troubles = humanize.Strings(own), humanize.Strings(others), slices.Concat(own, others)
+	h.TroubleKinds = immutable.Mapped(own, func(t rota.Trouble) rota.TroubleKind { return t.Kind })
 }
 
 // NameServer is rota's own name server.

@@ -12,25 +12,23 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// EventLocal is the kind of Options.LocalRecords. No log has such an event.
-const EventLocal state.EventKind = "local"
-
 // aloneProblem says that this node decides alone, and why.
 func aloneProblem(c *ClusterStatus, silent []cluster.Member, now time.Time) *Finding {
-	p := &Finding{Problem: Problem{Kind: problemUndecided, Subject: c.Node, Node: c.Node, Since: c.AloneSince, Alone: true, Next: "rota cluster status"}}
+	p := &Finding{Problem: problem.Problem{Kind: problem.KindUndecided, Subject: c.Node, Node: c.Node, Since: c.AloneSince, Alone: true, Next: "rota cluster status"}}
 	var why string
 	switch {
 	case c.Decides && c.StaleSince.IsZero():
-		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, rota.TroubleStillAlone
-		p.markAsWait(waitLevel(rota.Later(c.StalledUntil, c.AloneSince), now, doubtPatience))
+		p.Kind, p.Scope, p.TroubleKind = problem.KindNode, problem.ScopeAll, rota.TroubleStillAlone
+		p.markAsWait(waitLevel(rota.Later(c.StalledUntil, c.AloneSince), now, problem.DoubtPatience))
 		if c.Leader == c.Node {
-			p.addCause(c.Node + " is the leader again, but still decides alone for " + describeAloneFor(c.AloneFor) + ", until new probes confirm the verdicts.")
+			p.AddCause(c.Node + " is the leader again, but still decides alone for " + describeAloneFor(c.AloneFor) + ", until new probes confirm the verdicts.")
 		} else {
-			p.addCause(c.Node + " still decides alone for " + describeAloneFor(c.AloneFor) + ", until the leader has received this node's overrides and current check results.")
+			p.AddCause(c.Node + " still decides alone for " + describeAloneFor(c.AloneFor) + ", until the leader has received this node's overrides and current check results.")
 		}
 		return p
 	case slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleLease }):
@@ -45,23 +43,23 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member, now time.Time) *Fin
 	default:
 		why, p.lacksOnlyLeader = "it reaches no leader", true
 	}
-	p.addCause(c.Node + " decides alone for " + describeAloneFor(c.AloneFor) + ", because " + why + ".")
+	p.AddCause(c.Node + " decides alone for " + describeAloneFor(c.AloneFor) + ", because " + why + ".")
 	if len(c.AloneFor) > 0 { // the secondaries of that DNS follow it as usual
-		p.addEffect("Failover continues there as long as this node can write.")
+		p.AddEffect("Failover continues there as long as this node can write.")
 	} else {
-		p.addEffect("This node's changes do not reach secondary name servers or DNS providers.")
+		p.AddEffect("This node's changes do not reach secondary name servers or DNS providers.")
 	}
-	p.addAdvice("To drain or fail over on this node, add --here to the command.")
-	p.addSilent(silent)
+	p.AddAdvice("To drain or fail over on this node, add --here to the command.")
+	addSilent(&p.Problem, silent)
 	return p
 }
 
 // NoLeaderLasts returns the problem that elections follow each other, because disks take no events. No single moment shows that.
 func NoLeaderLasts(node string, since time.Time) *Finding {
-	p := Problem{Kind: problemUndecided, Subject: node, Node: node, Since: since.UTC().Round(0), Next: "rota cluster status"}
-	p.addCause("The event log of " + node + " cannot be written, and no node stays leader for long.")
-	p.addEffect("No change reaches secondary name servers or DNS providers.")
-	p.addAdvice("Free up disk space on the nodes.")
+	p := problem.Problem{Kind: problem.KindUndecided, Subject: node, Node: node, Since: since.UTC().Round(0), Next: "rota cluster status"}
+	p.AddCause("The event log of " + node + " cannot be written, and no node stays leader for long.")
+	p.AddEffect("No change reaches secondary name servers or DNS providers.")
+	p.AddAdvice("Free up disk space on the nodes.")
 	p.SetDefaults()
 	return &Finding{Problem: p, About: []string{node}}
 }
@@ -170,7 +168,7 @@ func (in *situation) anyNameWaitsForLeader() bool {
 // canMoveEveryName is mayMoveEveryName, and also demands that no DNS fails at the moment.
 func (in *situation) canMoveEveryName() bool {
 	fails := func(publisher string) bool {
-		return slices.ContainsFunc(in.publishers.zonesOf(publisher), func(z PublishedZone) bool { return z.State == "failing" })
+		return slices.ContainsFunc(in.publishers.zonesOf(publisher), func(z PublishedZone) bool { return z.State == ZoneFailing })
 	}
 	return in.mayMoveEveryName() && !slices.ContainsFunc(in.cluster.AloneFor, fails)
 }
@@ -207,7 +205,7 @@ func (v *View) signsOfLife() (out []rota.SignOfLife) {
 	for _, p := range v.Publishers {
 		for i := 0; p.Alone && i < len(p.Zones); i++ {
 			for _, sign := range p.Zones[i].SignsOfLife {
-				if v.Now.Before(sign.Until.Add(passingFor)) {
+				if v.Now.Before(sign.Until.Add(problem.PassingFor)) {
 					out = append(out, sign)
 				}
 			}
@@ -252,14 +250,14 @@ func (v *View) lineProblems() []Finding {
 		addresses = append(addresses, sign.Address)
 	}
 	slices.SortFunc(addresses, netip.Addr.Compare)
-	names := stringsOf(slices.Compact(addresses))
+	names := humanize.Strings(slices.Compact(addresses))
 	clock := func(t time.Time) string { return t.UTC().Format(time.TimeOnly) + " UTC" }
 
-	p := Problem{Kind: problemUnreachable, Subject: "the other node's site from " + v.node, Node: v.node, Next: "rota cluster status"}
-	p.addCause(fmt.Sprintf("Probably only the connection between the nodes is down. %s cannot reach %s, but the other node "+
+	p := problem.Problem{Kind: problem.KindUnreachable, Subject: "the other node's site from " + v.node, Node: v.node, Next: "rota cluster status"}
+	p.AddCause(fmt.Sprintf("Probably only the connection between the nodes is down. %s cannot reach %s, but the other node "+
 		"could at %s, as its write to the DNS shows.", v.node, humanize.Names(names, maxNamed), clock(newest.Seen)))
-	p.addEffect(fmt.Sprintf("rota keeps such addresses in the DNS until %s, even if that server dies.", clock(newest.Until)))
-	p.addAdvice(fmt.Sprintf("Repair the connection, and do not fail over a database while the other server may be running. "+
+	p.AddEffect(fmt.Sprintf("rota keeps such addresses in the DNS until %s, even if that server dies.", clock(newest.Until)))
+	p.AddAdvice(fmt.Sprintf("Repair the connection, and do not fail over a database while the other server may be running. "+
 		"If that server is really down, `%s` ends the wait, and moves all services away from it.", selection.DrainHere(names[0])))
 	return []Finding{{Problem: p}}
 }

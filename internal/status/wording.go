@@ -9,66 +9,24 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Each state has one word for people: on the page, on a terminal, and in the titles of messages. Scripts keep the
-// released words, which are ServiceView.Status and Problem.Word.
-
-var getsWords = map[Gets]string{
-	GetsPlanned:  "up",
-	GetsUnknown:  "unknown",
-	GetsFewer:    "degraded",
-	GetsStandby:  "failed over",
-	GetsSomeDead: "outage",
-	GetsNothing:  "down",
-}
-
-// failingOver replaces "failed over" until this node has read the standby in the DNS, because the write may still fail.
-const failingOver = "failing over"
-
-// lastResort replaces "failed over" if clients get a drained endpoint, because nobody may stop that server.
-const lastResort = "last resort"
-
 // Label returns the word for people that says what the clients of the service get.
 func (s *ServiceView) Label() string {
-	if s.Status == "disabled" && !s.Served.Gets.IsOutage() {
-		return s.Status
+	if s.Status == selection.ServiceDisabled && !s.Served.Gets.IsOutage() {
+		return string(s.Status)
 	}
-	if s.Served.Gets == GetsStandby && !s.Served.Read {
-		return failingOver
+	if s.Served.Gets == problem.GetsStandby && !s.Served.Read {
+		return problem.LabelFailingOver
 	}
-	if s.Served.Gets == GetsStandby && s.Served.IsLastResort() {
-		return lastResort
+	if s.Served.Gets == problem.GetsStandby && s.Served.IsLastResort() {
+		return problem.LabelLastResort
 	}
-	return cmp.Or(getsWords[s.Served.Gets], s.Status) // an older node sends only the status
-}
-
-// Label returns the word for people. A problem that decides what clients get has the word of its services.
-func (p *Problem) Label() string {
-	isAboutEndpoints := KindOf(p.Kind).Rank > 0
-	switch {
-	case p.ZonesFail():
-		return getsWords[GetsNothing]
-	case p.StandbyUnread && (isAboutEndpoints || p.OnStandby):
-		return failingOver
-	case p.Gets == GetsPlanned && p.Kind == problemDegraded: // a standby, for example
-		return "host down"
-	case p.Gets == GetsPlanned && p.Kind == problemPanic: // all endpoints are drained, and still work
-		return lastResort
-	case p.Gets == GetsStandby && p.LastResort:
-		return lastResort
-	case isAboutEndpoints && p.Gets != GetsPlanned && getsWords[p.Gets] != "":
-		return getsWords[p.Gets]
-	case p.OnStandby:
-		return getsWords[GetsStandby]
-	case p.Kind == problemDead:
-		return getsWords[GetsSomeDead]
-	case p.Kind == problemWarmup:
-		return getsWords[GetsUnknown]
-	}
-	return p.Word()
+	return cmp.Or(s.Served.Gets.Label(), string(s.Status)) // an older node sends only the status
 }
 
 // CountLabels counts services by their words for people, such as "4 up, 2 failed over".
@@ -126,8 +84,7 @@ func serverName(e *rota.Endpoint) string {
 	return ""
 }
 
-// maxNamed is the number of endpoints, vantages or names that a text lists.
-const maxNamed = 3
+const maxNamed = humanize.MaxInSentence
 
 // maxReasons is the number of reasons for which endpoints of one service are down that a text tells.
 const maxReasons = 2
@@ -140,8 +97,6 @@ func sentence(text string) string {
 	}
 	return strings.ToUpper(text[:min(1, len(text))]) + text[min(1, len(text)):] + "."
 }
-
-func joinSentences(a, b string) string { return strings.TrimSpace(a + " " + strings.TrimSpace(b)) }
 
 func verb(plural string, many bool) string {
 	if many {
@@ -158,24 +113,13 @@ func areCount(n int) string {
 	return fmt.Sprintf("%d addresses are", n)
 }
 
-func inQuotes(text string) string {
-	if text == "" {
-		return ""
-	}
-	return " (“" + text + "”)"
-}
-
-// RebootAuthor is the author of the drains for a reboot, whoever orders them. A token's name would not do: a deploy
-// script may use the same token, and each would then replace and end the drain of the other.
-const RebootAuthor = "rota reboot"
-
 // EndCommand returns the command that ends an override.
 func EndCommand(o *rota.Override) string {
-	if o.Author == rota.FailoverAuthor {
+	if o.Kind == rota.OverrideForFailover {
 		return "rota failover " + text.ShellWord(cmp.Or(o.Match, o.Endpoint.Service.Short())) + " --back"
 	}
 	ready := "rota ready " + text.ShellWord(cmp.Or(o.Match, o.Endpoint.String()))
-	if o.Author == RebootAuthor { // --everyone would also end the overrides of people, and would not wait for the server
+	if o.Kind == rota.OverrideForReboot { // --everyone would also end the overrides of people, and would not wait for the server
 		return ready + " --reboot"
 	}
 	return ready
@@ -189,26 +133,9 @@ func NextText(command string, ends bool) string {
 	return "next: `" + command + "`"
 }
 
-// ShortNames returns names without their trailing dots.
-func ShortNames(names []rota.Name) []string {
-	var out []string
-	for _, n := range names {
-		out = append(out, n.Short())
-	}
-	return out
-}
-
 func shortName(n rota.Name) string {
 	if n == "" {
 		return ""
 	}
 	return n.Short()
-}
-
-func stringsOf[T fmt.Stringer](in []T) []string {
-	out := make([]string, len(in))
-	for i, x := range in {
-		out[i] = x.String()
-	}
-	return out
 }

@@ -14,9 +14,9 @@ func TestEndCommandSuitsTheAuthor(t *testing.T) {
 	for author, want := range map[string]string{
 		"tom":               "rota ready 192.0.2.20",
 		rota.FailoverAuthor: "rota failover 192.0.2.20 --back",
-		status.RebootAuthor: "rota ready 192.0.2.20 --reboot",
+		rota.RebootAuthor:   "rota ready 192.0.2.20 --reboot",
 	} {
-		if got := status.EndCommand(&rota.Override{Author: author, Match: "192.0.2.20"}); got != want {
+		if got := status.EndCommand(&rota.Override{Kind: rota.OverrideKindOf(author), Match: "192.0.2.20"}); got != want {
 			t.Errorf("%s: got %q, want %q", author, got, want)
 		}
 	}
@@ -24,6 +24,6 @@ func TestEndCommandSuitsTheAuthor(t *testing.T) {
 
 func TestPanicAdvisesTheCommandOfTheAuthor(t *testing.T) {
 	x := statustest.WithPolicy(t, rota.Policy{})
-	x.Override(time.Minute, status.RebootAuthor, "the server reboots", rota.ActionDrain, statustest.API, "192.0.2.20", "192.0.2.21", "192.0.2.22")
+	x.Override(time.Minute, rota.RebootAuthor, "the server reboots", rota.ActionDrain, statustest.API, "192.0.2.20", "192.0.2.21", "192.0.2.22")
 	statustest.Mentions(t, x.List(), "[rota ready api.example.org --reboot]")
 }

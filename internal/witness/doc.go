@@ -14,5 +14,5 @@
 //   - Asking them: query.go, queryround.go, wildcard.go, hidden.go, onlyservers.go
 //   - Comparing answers: agreement.go, disagreement.go, reach.go, delegationadvice.go
 //   - Following changes: changes.go, propagation.go, await.go
-//   - Results: status.go, lastseen.go, removal.go, proof.go, findings.go, otheranswers.go, summary.go
+//   - Results: status.go, lastseen.go, removal.go, proof.go, findings.go, otheranswers.go, summary.go, enum_generated.go
 package witness

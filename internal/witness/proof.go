@@ -16,11 +16,38 @@ type ProofZone struct {
 	Oldest    time.Time      `json:"oldest,omitzero" doc:"Since when the oldest of them is waited for."`
 }
 
+//go:generate go run ../../tools/enum/main.go
+
+// ServerState says whether a name server has the newest version of a zone.
+//
+//rota:enum
+type ServerState string
+
+const (
+	// ServerInStep means that the server has the newest serial.
+	ServerInStep ServerState = "in-step"
+
+	// ServerBehind means that the server has an older serial.
+	ServerBehind ServerState = "behind"
+
+	// ServerLame means that the server answers, but not for the zone.
+	ServerLame ServerState = "lame"
+
+	// ServerSilent means that the server gives no valid answer, over UDP or TCP.
+	ServerSilent ServerState = "silent"
+
+	// ServerBlind means that this node cannot ask the server.
+	ServerBlind ServerState = "blind"
+
+	// ServerUnasked means that this node has not asked the server yet.
+	ServerUnasked ServerState = "unasked"
+)
+
 // ProofServer is an address of an authoritative server.
 type ProofServer struct {
 	Server string        `json:"server" doc:"Name and address."`
 	Origin bool          `json:"origin,omitempty" doc:"Where the publisher writes; the world is not sent there."`
-	State  string        `json:"state" enum:"in-step,behind,lame,silent,blind,unasked" doc:"blind: this node cannot ask it."`
+	State  ServerState   `json:"state"`
 	Serial uint32        `json:"serial,omitempty"`
 	Asked  time.Time     `json:"asked,omitzero"`
 	RTT    time.Duration `json:"rtt_ns,omitempty"`

@@ -20,9 +20,6 @@ type ZoneStatus struct {
 	Reach     Reach
 }
 
-// States returns all values of witness.ProofServer.State.
-func States() []string { return []string{"in-step", "behind", "lame", "silent", "blind", "unasked"} }
-
 func (z *zone) status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -57,29 +54,29 @@ func (z *zone) status() ZoneStatus {
 	for _, s := range v.servers {
 		serial, known := s.lastSerial()
 		x := ProofServer{
-			Server: s.String(), Origin: s.Origin, State: "unasked", Serial: serial, Asked: s.replies[UDP].At, RTT: s.replies[UDP].RTT,
+			Server: s.String(), Origin: s.Origin, State: ServerUnasked, Serial: serial, Asked: s.replies[UDP].At, RTT: s.replies[UDP].RTT,
 		}
 		udp, tcp := s.replies[UDP], s.replies[TCP]
 		quiet := func(x *Reply) bool { return x.Trouble == Silent || x.Trouble == Blind }
 		switch {
 		case udp.At.IsZero():
 		case slices.Contains(v.hidden, s):
-			x.State = "blind"
+			x.State = ServerBlind
 		case s.mayBeOutOfReach():
-			x.State = "blind"
+			x.State = ServerBlind
 			out.Blind = append(out.Blind, fmt.Sprintf("%s has never answered this node for the zone, so its state is unknown", s))
 		case quiet(udp) && quiet(tcp) && (s.othersSilent || udp.Trouble == Blind && tcp.Trouble == Blind) && !z.foundSilent(s):
-			x.State = "blind"
+			x.State = ServerBlind
 			x.Unanswered = udp.Trouble == Silent || tcp.Trouble == Silent
 			out.Blind = append(out.Blind, fmt.Sprintf("no server answers over %s from here, so the state of %s is unknown", addressClasses[addressClass(s.Addr.Addr())], s))
 		case udp.Trouble != "" && tcp.Trouble != "":
-			x.State = "silent"
+			x.State = ServerSilent
 		case !known:
-			x.State = "lame"
+			x.State = ServerLame
 		case serial != top:
-			x.State = "behind"
+			x.State = ServerBehind
 		default:
-			x.State = "in-step"
+			x.State = ServerInStep
 		}
 		out.Servers = append(out.Servers, x)
 	}

@@ -9,16 +9,17 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
 const (
-	outage  = status.LevelOutage
-	warning = status.LevelWarning
-	unknown = status.LevelUnknown
-	note    = status.LevelNote
-	ok      = status.LevelOK
+	outage  = problem.LevelOutage
+	warning = problem.LevelWarning
+	unknown = problem.LevelUnknown
+	note    = problem.LevelNote
+	ok      = problem.LevelOK
 )
 
 // The service that the cases are about, and its endpoints.
@@ -32,11 +33,11 @@ type cluster = statustest.Cluster
 // A testCase is something that happens to a cluster.
 type testCase struct {
 	name    string
-	kind    string       // of the worst problem; empty: there is none
-	level   status.Level // of that problem, and of the whole installation
-	service status.Level // empty: the same
-	says    string       // a part of the line for Nagios
-	alerts  string       // those of config/alerts.yaml that stand for it
+	kind    string        // of the worst problem; empty: there is none
+	level   problem.Level // of that problem, and of the whole installation
+	service problem.Level // empty: the same
+	says    string        // a part of the line for Nagios
+	alerts  string        // those of config/alerts.yaml that stand for it
 
 	start func(*testing.T) *cluster // nil: statustest.Newest
 	do    func(*cluster)
@@ -333,7 +334,7 @@ func trouble(node string) func(*cluster) {
 func found(code string, servers ...string) func(*cluster) {
 	z := witness.ProofZone{Publisher: rota.Embedded, Zone: "example.org", Findings: []witness.ProofFinding{{Code: code, Server: "ns2", Text: code}}}
 	for _, s := range servers {
-		z.Servers = append(z.Servers, witness.ProofServer{State: s})
+		z.Servers = append(z.Servers, witness.ProofServer{State: witness.ServerState(s)})
 	}
 	return func(x *cluster) {
 		x.Sources.Proof = func() status.Proof { return status.Proof{Zones: []witness.ProofZone{z}} }

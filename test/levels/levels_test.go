@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,12 +26,13 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // outputs says how each output shows a level.
-var outputs = map[status.Level]struct {
+var outputs = map[problem.Level]struct {
 	nagios                   nagios.Code
 	page, badge, pager, rule string
 }{
@@ -56,14 +56,14 @@ func TestEveryOutputHasTheSameLevel(t *testing.T) {
 			c.do(x)
 			c.service = cmp.Or(c.service, c.level)
 			problems := x.Sources.View().Problems()
-			if len(problems) > 0 != (c.kind != "") || c.kind != "" && (problems[0].Kind != c.kind || problems[0].Level != c.level) {
+			if len(problems) > 0 != (c.kind != "") || c.kind != "" && (string(problems[0].Kind) != c.kind || problems[0].Level != c.level) {
 				t.Fatalf("want %s of the level %s first: %+v", c.kind, c.level, problems)
 			}
 			node := serve(t, x)
 			c.checkCommands(t, node)
 			c.checkPages(t, node)
 			c.checkTerminal(t, node)
-			if len(status.KindOf(c.kind).On) > 0 {
+			if len(problem.TraitsOf(problem.Kind(c.kind)).On) > 0 {
 				equal(t, "the severity for PagerDuty", pagerSeverity(t, x), outputs[c.level].pager)
 			}
 			for alert := range strings.FieldsSeq(c.alerts) {
@@ -74,9 +74,9 @@ func TestEveryOutputHasTheSameLevel(t *testing.T) {
 }
 
 func TestEveryKindHasACase(t *testing.T) {
-	field, _ := reflect.TypeFor[status.Problem]().FieldByName("Kind")
-	for kind := range strings.SplitSeq(field.Tag.Get("enum"), ",") {
-		if !slices.ContainsFunc(cases, func(c testCase) bool { return c.kind == kind && c.level == status.KindOf(kind).Level }) {
+	kinds, _ := problem.Kind("").Enum()
+	for _, kind := range kinds {
+		if !slices.ContainsFunc(cases, func(c testCase) bool { return c.kind == kind && c.level == problem.TraitsOf(problem.Kind(kind)).Level }) {
 			t.Errorf("no case has a problem of the kind %s at its usual level", kind)
 		}
 	}
@@ -134,7 +134,7 @@ func (c *testCase) checkCommands(t *testing.T, node string) {
 		t.Fatal(err)
 	}
 	equal(t, "the level in the status of the service", one.Services[0].Level, c.service)
-	if c.service == outage && !view.IsBad(one.Services[0]) {
+	if c.service == outage && !status.IsBad(one.Services[0]) {
 		t.Error("--detailed-exitcode misses the outage")
 	}
 	o, err := view.ReadOverview(t.Context(), cl, true)
@@ -234,7 +234,7 @@ func pagerSeverity(t *testing.T, x *cluster) string {
 		defer cancel()
 		_ = notify.New(func() notify.View {
 			return notify.View{
-				Now: time.Now(), Receivers: []notify.Receiver{{Kinds: status.KindsOn(status.KindOf(worst.Kind).On), Sender: &sent}},
+				Now: time.Now(), Receivers: []notify.Receiver{{Kinds: status.KindsOn(problem.TraitsOf(worst.Kind).On), Sender: &sent}},
 				All: notify.Topic{
 					Keeper: "test", Problems: func() []notify.Notice { return []notify.Notice{{Finding: &worst}} },
 					Memory: func(string) string { return "" }, Store: func(context.Context, string, string, string) error { return nil },

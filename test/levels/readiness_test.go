@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -27,7 +28,7 @@ func TestEveryOutputSaysWhyAServiceIsNotReady(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "--detailed-exitcode", overview.Bad() || view.IsBad(one.Services[0]), false)
+	equal(t, "--detailed-exitcode", overview.Bad() || status.IsBad(one.Services[0]), false)
 	var ofOne, ofAll strings.Builder
 	one.Write(&ofOne, name, view.Hints{}, statustest.Start)
 	overview.Write(&ofAll, view.Hints{}, statustest.Start)

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -27,7 +28,7 @@ var claimsStandby = regexp.MustCompile(`(?im)clients (still |may )?get [^;\n]*(`
 // unless the DNS is known to have it.
 func TestNoOutputClaimsAnUnwrittenAddress(t *testing.T) {
 	zone := func(state, err string, has ...string) func(*cluster) {
-		z := status.PublishedZone{Zone: "example.org.", State: state, Error: err, Drift: 1}
+		z := status.PublishedZone{Zone: "example.org.", State: status.ZoneState(state), Error: err, Drift: 1}
 		if has != nil {
 			z.Read, z.Records = statustest.Start, []rota.RRset{statustest.Addresses(name, has...)}
 		}
@@ -38,7 +39,7 @@ func TestNoOutputClaimsAnUnwrittenAddress(t *testing.T) {
 	}
 	for what, c := range map[string]struct {
 		do    func(*cluster)
-		level status.Level
+		level problem.Level
 		says  string
 	}{
 		"the key is refused":           {zone("failing", "NOTAUTH", a), outage, "NOTAUTH"},
@@ -77,7 +78,7 @@ func TestAnswerOfADeadDNSIsOnlyWanted(t *testing.T) {
 	for state, isKnown := range map[string]bool{"in-step": true, "silent": false} {
 		x := failedOver(t)
 		x.InStep("bind")
-		zone := witness.ProofZone{Publisher: "bind", Zone: "example.org", Servers: []witness.ProofServer{{State: state}}}
+		zone := witness.ProofZone{Publisher: "bind", Zone: "example.org", Servers: []witness.ProofServer{{State: witness.ServerState(state)}}}
 		x.Sources.Proof = func() status.Proof { return status.Proof{Zones: []witness.ProofZone{zone}} }
 		views := viewsOfName(t, x)
 		for _, where := range []string{"status in a pipe", "status NAME in a pipe", "status NAME on a terminal", "explain"} {

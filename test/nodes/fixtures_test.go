@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/node/nodetest"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
 
 func hasProblem(m *nodetest.Node, part string) bool {
-	return slices.ContainsFunc(m.Problems(), func(p status.Problem) bool { return strings.Contains(p.Text, part) })
+	return slices.ContainsFunc(m.Problems(), func(p problem.Problem) bool { return strings.Contains(p.Text, part) })
 }
 
 // Two services with these keys contradict each other.

@@ -12,13 +12,14 @@ import (
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // wantFrozenPeer checks the level of the problem that a node has about a frozen node. An empty level means no problem.
-func wantFrozenPeer(m, frozen *nodetest.Node, level status.Level, text string) {
+func wantFrozenPeer(m, frozen *nodetest.Node, level problem.Level, text string) {
 	t := m.Cluster.T
 	t.Helper()
-	var got status.Problem
+	var got problem.Problem
 	for _, p := range m.Problems() {
 		if p.Kind == "frozen" && p.Node == frozen.Name {
 			got = p
@@ -47,7 +48,7 @@ func TestFrozenFollowerIsAProblemOnEveryNode(t *testing.T) {
 		c.Must(frozen.Request("POST freeze", api.FreezeRequest{Reason: "a test", Here: true}, nil))
 		time.Sleep(2 * untilKnown)
 		for _, m := range frozen.Others() {
-			wantFrozenPeer(m, frozen, status.LevelWarning, "keeps its answers")
+			wantFrozenPeer(m, frozen, problem.LevelWarning, "keeps its answers")
 			m.WantNagios("^0 of 2 services OK; WARNING .*The node " + frozen.Name + " is frozen")
 			if s := serviceAt(m, "www"); s.Label() != "up" {
 				t.Errorf("%s calls a healthy name %q", m.Name, s.Label())
@@ -59,9 +60,9 @@ func TestFrozenFollowerIsAProblemOnEveryNode(t *testing.T) {
 		frozen.WantAnswer("www", nodetest.MainSite, 0)
 		for _, m := range frozen.Others() {
 			m.WantAnswer("www", nodetest.StandbySite, 0)
-			wantFrozenPeer(m, frozen, status.LevelOutage, "www.lb.test get 192.0.2.1, which fails its checks")
+			wantFrozenPeer(m, frozen, problem.LevelOutage, "www.lb.test get 192.0.2.1, which fails its checks")
 			m.WantNagios("CRITICAL .*The node " + frozen.Name + " is frozen, .* 192.0.2.1, which fails")
-			if s := serviceAt(m, "www"); s.Label() != "outage" || s.Level != status.LevelOutage {
+			if s := serviceAt(m, "www"); s.Label() != "outage" || s.Level != problem.LevelOutage {
 				t.Errorf("%s says %q with the level %s", m.Name, s.Label(), s.Level)
 			}
 		}
@@ -73,7 +74,7 @@ func TestFrozenFollowerIsAProblemOnEveryNode(t *testing.T) {
 		time.Sleep(untilKnown)
 		for _, m := range frozen.Others() {
 			wantFrozenPeer(m, frozen, "", "")
-			if s := serviceAt(m, "www"); s.Label() != "failed over" || s.Level != status.LevelWarning {
+			if s := serviceAt(m, "www"); s.Label() != "failed over" || s.Level != problem.LevelWarning {
 				t.Errorf("after the thaw, %s says %q with the level %s", m.Name, s.Label(), s.Level)
 			}
 		}

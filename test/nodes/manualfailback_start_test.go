@@ -13,7 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // withStrictNames adds two strict names. Only ledger fails over without a leader.
@@ -117,8 +117,8 @@ func TestNodeThatReturnsAloneWaitsForAPerson(t *testing.T) {
 		}
 		wantWithheld(last, "vault", time.Minute)
 		isTold := func(text string) bool {
-			return slices.ContainsFunc(last.Problems(), func(p status.Problem) bool {
-				return p.Level == status.LevelOutage && strings.Contains(p.Text, text)
+			return slices.ContainsFunc(last.Problems(), func(p problem.Problem) bool {
+				return p.Level == problem.LevelOutage && strings.Contains(p.Text, text)
 			})
 		}
 		if !isTold("SERVFAIL for ledger.lb.test") {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // faultJudge compares the answers of nodes with nodetest.FaultsText with what has really happened. DESIGN.md lists what it demands.
@@ -553,7 +554,9 @@ func (w *faultWriters) whyWrongStatusAt(m *nodetest.Node, inDNS, wanted []string
 		diedInTime := !within(maxStatusDelay, w.judge.worked[address])
 		return diedInTime && !slices.Contains(wanted, address) && !within(maxStatusDelay, facts.abstained)
 	}
-	isOutage := func(p status.Problem) bool { return p.Level == status.LevelOutage && p.Affects()(&detail.Service) }
+	isOutage := func(p problem.Problem) bool {
+		return p.Level == problem.LevelOutage && status.Affects(&p)(&detail.Service)
+	}
 	if slices.ContainsFunc(inDNS, isKnownDead) && !slices.ContainsFunc(problems, isOutage) {
 		var said []string
 		for _, p := range problems {

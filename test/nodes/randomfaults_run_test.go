@@ -12,7 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/testutil/sim"
 )
 
@@ -282,7 +282,7 @@ func (r *faultRun) openAlerts() map[string]string {
 			delete(open, p.ID)
 		}
 		for _, p := range x.Open {
-			open[p.ID] = p.Kind
+			open[p.ID] = string(p.Kind)
 		}
 	}
 	return open
@@ -290,7 +290,7 @@ func (r *faultRun) openAlerts() map[string]string {
 
 func (r *faultRun) whyStallUnknown() string {
 	for _, kind := range r.openAlerts() {
-		if (&status.Problem{Kind: kind}).StopsVerdicts() {
+		if (&problem.Problem{Kind: problem.Kind(kind)}).StopsVerdicts() {
 			return ""
 		}
 	}

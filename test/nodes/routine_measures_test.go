@@ -8,7 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // routineMeasure names a number that TestRoutine measures. Less is always better.
@@ -110,7 +110,7 @@ func (r *routineRun) killBothServers() {
 
 // tellsOutage reports whether a message has a new problem with the level outage.
 func tellsOutage(m notify.Message) bool {
-	return slices.ContainsFunc(m.Problems, func(p notify.Listed) bool { return p.New && p.Level == status.LevelOutage })
+	return slices.ContainsFunc(m.Problems, func(p notify.Listed) bool { return p.New && p.Level == problem.LevelOutage })
 }
 
 // clientMeter measures what clients get. It learns of each change of the DNS and of the servers when the change

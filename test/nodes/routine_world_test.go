@@ -22,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/testutil/sim"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -294,7 +295,7 @@ func (r *routineRun) isCalm() bool {
 	if r.namesAway() > 0 || r.openProblems() > 0 {
 		return false
 	}
-	matters := func(p status.Problem) bool { return p.Level != status.LevelNote }
+	matters := func(p problem.Problem) bool { return p.Level != problem.LevelNote }
 	return !slices.ContainsFunc(r.Nodes, func(m *nodetest.Node) bool { return slices.ContainsFunc(m.Problems(), matters) })
 }
 

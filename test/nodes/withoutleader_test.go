@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/eventtext"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -175,7 +176,7 @@ func TestLeaderLearnsHoldMadeAlone(t *testing.T) {
 		c.FailForAWhile(last.Name + " " + nodetest.MainSite)
 		var events api.List[explain.Record]
 		c.Must(last.Request("GET events?local=true&match=db.lb.test&limit=1", nil, &events))
-		if got := status.EventText(events.Items[0]); !strings.Contains(got, "alone; db.lb.test A -192.0.2.1 +192.0.2.2") {
+		if got := eventtext.Summary(events.Items[0]); !strings.Contains(got, "alone; db.lb.test A -192.0.2.1 +192.0.2.2") {
 			t.Errorf("the last event is %q", got)
 		}
 		last.Kill()

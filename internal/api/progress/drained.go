@@ -121,10 +121,10 @@ func leftStatus(p status.PublisherStatus, e status.EndpointView) Step {
 	step := Waiting("removed from the answer; this node has not read the status of the Service, which only the leader does")
 	for _, z := range p.Zones {
 		switch {
-		case z.State == "standby": // its records may be from an earlier term
+		case z.State == status.ZoneStandby: // its records may be from an earlier term
 		case slices.ContainsFunc(z.Records, hasEndpoint):
 			return Waiting("removed from the answer; still in the status of the Service")
-		case z.State == "in-step" || len(z.Records) > 0:
+		case z.State == status.ZoneInStep || len(z.Records) > 0:
 			step = Reached(drained + ": removed from the status of the Service")
 		}
 	}

@@ -171,7 +171,7 @@ func readyStep(
 	}
 	idle := ""
 	for _, p := range e.Published {
-		if p.State == "in" {
+		if p.State == status.PublishedThere {
 			continue
 		}
 		plan := planOf(p.Publisher, e.Service)
@@ -182,9 +182,9 @@ func readyStep(
 			idle += fmt.Sprintf("; publisher %s writes nothing to this zone, see `rota plan`", p.Publisher)
 			continue
 		}
-		text := "in rota's answer; " + map[string]string{
-			"pending": "not yet in the DNS", "held": "held back by a safety limit, not in the DNS", "unread": "rota has not yet read the DNS",
-			"leaving": "about to be removed from the DNS",
+		text := "in rota's answer; " + map[status.PublishedState]string{
+			status.PublishedPending: "not yet in the DNS", status.PublishedHeld: "held back by a safety limit, not in the DNS", status.PublishedUnread: "rota has not yet read the DNS",
+			status.PublishedLeaving: "about to be removed from the DNS",
 		}[p.State] + " of publisher " + p.Publisher
 		if plan != nil {
 			// A name that is no service yet delays no endpoint.
@@ -235,7 +235,7 @@ func (p *planCache) refresh(ctx context.Context, endpoints []status.EndpointView
 	var publishers []string
 	for _, e := range endpoints {
 		for _, x := range e.Published {
-			if (x.State == "unread" || x.State == "pending") && !slices.Contains(publishers, x.Publisher) {
+			if (x.State == status.PublishedUnread || x.State == status.PublishedPending) && !slices.Contains(publishers, x.Publisher) {
 				publishers = append(publishers, x.Publisher)
 			}
 		}

@@ -119,7 +119,7 @@ func (r *returning) drainedEndpoints(ctx context.Context) ([]status.EndpointView
 	}
 	isDrained := map[rota.EndpointID]bool{}
 	for _, o := range overrides.Items {
-		if o.Author == api.RebootAuthor {
+		if o.Kind == rota.OverrideForReboot {
 			isDrained[o.Endpoint] = true
 		}
 	}

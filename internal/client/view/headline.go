@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -18,7 +19,7 @@ import (
 // to type next.
 type Headline struct {
 	services  []status.ServiceView
-	problems  []status.Problem // the worst first
+	problems  []problem.Problem // the worst first
 	overrides []api.ListedOverride
 	Plans     []api.Plan // what `rota plan` shows below it
 	shown     string     // the command that shows the headline, which must not name itself as the next one
@@ -32,7 +33,7 @@ func (h *Headline) ProtectsAll() bool { return status.ProtectsAll(h.problems) }
 // ZoneFails reports whether the headline says that a zone does not resolve.
 func (h *Headline) ZoneFails() bool { return len(h.problems) > 0 && h.problems[0].ZonesFail() }
 
-func (h *Headline) word(p *status.Problem) string {
+func (h *Headline) word(p *problem.Problem) string {
 	if h.ForPeople {
 		return p.Label()
 	}
@@ -53,16 +54,16 @@ func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) He
 		return h
 	}
 	h.overrides = slices.DeleteFunc(h.overrides, func(o api.ListedOverride) bool { return o.Endpoint.Service.Short() != name })
-	h.problems = slices.DeleteFunc(h.problems, func(p status.Problem) bool {
-		return p.Scope != status.ScopeCluster && len(affected(&p, h.services)) == 0 // a silent vantage may explain the votes
+	h.problems = slices.DeleteFunc(h.problems, func(p problem.Problem) bool {
+		return p.Scope != problem.ScopeCluster && len(affected(&p, h.services)) == 0 // a silent vantage may explain the votes
 	})
 	return h
 }
 
 // affected returns the services that a problem affects.
-func affected(p *status.Problem, services []status.ServiceView) []status.ServiceView {
+func affected(p *problem.Problem, services []status.ServiceView) []status.ServiceView {
 	var out []status.ServiceView
-	affects := p.Affects()
+	affects := status.Affects(p)
 	for i := range services {
 		if affects(&services[i]) {
 			out = append(out, services[i])
@@ -88,16 +89,16 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	clients := "clients"
 	named := false // whether the problem names the services
 	blocked := slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool {
-		return s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending" // for a second after each change
+		return s.Blocked == "" || s.Blocked == status.ZoneStandby || s.Blocked == status.ZonePending // for a second after each change
 	})
 	overrides := h.overridesOfEndpoints()
 	switch i := slices.IndexFunc(overrides, func(o api.ListedOverride) bool { return o.Action == rota.ActionForceUp }); {
 	case len(problems) > 0:
 		p := &problems[0]
-		if j := slices.IndexFunc(problems, func(q status.Problem) bool { return q.Kind == "held" }); p.Kind == "degraded" && j >= 0 {
+		if j := slices.IndexFunc(problems, func(q problem.Problem) bool { return q.Kind == problem.KindHeld }); p.Kind == problem.KindDegraded && j >= 0 {
 			p = &problems[j] // the reason why clients still get what is down
 		}
-		concerned, named = affected(p, h.services), p.Scope == status.ScopeServices
+		concerned, named = affected(p, h.services), p.Scope == problem.ScopeServices
 		what, next = h.word(p)+strings.TrimPrefix(p.Brief(), p.Word()), p.Next
 		if trouble, ok := strings.CutPrefix(what, "node: "); ok && p.Node != "" { // "this node" may be another node
 			what = "node " + p.Node + ": " + trouble
@@ -105,13 +106,13 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 		if p.IsFrozenElsewhere() {
 			clients = "clients that ask " + p.Node
 		}
-		if p.Kind == "unreachable" && strings.HasPrefix(next, h.shown) {
+		if p.Kind == problem.KindUnreachable && strings.HasPrefix(next, h.shown) {
 			next = "rota get vantages" // `rota check` would probe from here, not from the region
 		}
 	case len(blocked) > 0:
 		worst := slices.MinFunc(blocked, status.CompareServices)
 		concerned = []status.ServiceView{worst}
-		what, next = worst.Blocked+": "+worst.Obstacle, "rota plan"
+		what, next = string(worst.Blocked)+": "+worst.Obstacle, "rota plan"
 	case i < 0 && slices.ContainsFunc(h.services, failsOnTrial): // a forced endpoint matters more
 		concerned, named = slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool { return !failsOnTrial(s) }), true
 		s := &concerned[0]
@@ -140,7 +141,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 
 // writeFailure writes the headline of a problem because of which clients get a dead address, or none. It reports whether
 // the problem is one of these. The first line has all that somebody needs to act; the second one says who sees what.
-func writeFailure(b *strings.Builder, p *status.Problem, word, shown string, hints Hints) bool {
+func writeFailure(b *strings.Builder, p *problem.Problem, word, shown string, hints Hints) bool {
 	var effect string
 	switch {
 	case p.ClientsFail():
@@ -178,7 +179,7 @@ func (h *Headline) clientsText(concerned []status.ServiceView, named bool, clien
 	if len(concerned) == 0 {
 		concerned = h.services
 	}
-	other := slices.DeleteFunc(slices.Clone(concerned), func(s status.ServiceView) bool { return !getOther(&s) })
+	other := slices.DeleteFunc(slices.Clone(concerned), func(s status.ServiceView) bool { return !s.ClientsGetOther() })
 	switch {
 	case len(other) > 0:
 		concerned = other
@@ -187,7 +188,7 @@ func (h *Headline) clientsText(concerned []status.ServiceView, named bool, clien
 			return fmt.Sprintf("all %d services: this node does not know which records are in the DNS", status.CountServices(concerned))
 		}
 		answers := "the last answers"
-		if slices.ContainsFunc(h.problems, func(p status.Problem) bool { return p.Alone }) {
+		if slices.ContainsFunc(h.problems, func(p problem.Problem) bool { return p.Alone }) {
 			answers = "what this node decides"
 		}
 		return fmt.Sprintf("all %d services: %s get %s", status.CountServices(concerned), clients, answers)

@@ -8,6 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // A host that is down in all services has left their answers, so clients do not get the last ones.
@@ -17,7 +18,7 @@ func TestHostIsDownInAllServices(t *testing.T) {
 			{Service: "a.example.org", Status: "degraded", Answer: []string{"192.0.2.10"}},
 			{Service: "b.example.org", Status: "degraded", Answer: []string{"192.0.2.10"}},
 		},
-		problems: []status.Problem{{Kind: "degraded", Scope: status.ScopeServices, Services: []string{"a.example.org", "b.example.org"}, Cause: "here cannot connect to 192.0.2.11 (refused)."}},
+		problems: []problem.Problem{{Kind: "degraded", Scope: problem.ScopeServices, Services: []string{"a.example.org", "b.example.org"}, Cause: "here cannot connect to 192.0.2.11 (refused)."}},
 	}
 	var b strings.Builder
 	h.Write(&b, Hints{})
@@ -72,7 +73,7 @@ func TestPlanSuggestsRelease(t *testing.T) {
 	for _, releases := range []bool{true, false} {
 		h := Headline{
 			shown: "rota plan", Plans: []api.Plan{{Held: []rota.HeldChange{{Forceable: releases}}}}, services: []status.ServiceView{{Service: "www.example.org"}},
-			problems: []status.Problem{{Kind: "held", Scope: status.ScopeServices, Service: "www.example.org", Text: "A change waits.", Next: "rota plan"}},
+			problems: []problem.Problem{{Kind: "held", Scope: problem.ScopeServices, Service: "www.example.org", Text: "A change waits.", Next: "rota plan"}},
 		}
 		var b strings.Builder
 		if h.Write(&b, Hints{}); strings.Contains(b.String(), "apply --force") != releases {
@@ -83,7 +84,7 @@ func TestPlanSuggestsRelease(t *testing.T) {
 
 // While no verdict can change, the numbers of endpoints that are up are not given as those of today.
 func TestRememberedCounts(t *testing.T) {
-	o := Overview{Problems: api.List[status.Problem]{Items: []status.Problem{{Kind: "undecided", Text: "No node leads."}}}}
+	o := Overview{Problems: api.List[problem.Problem]{Items: []problem.Problem{{Kind: "undecided", Text: "No node leads."}}}}
 	o.Services.Items = []status.ServiceView{{Service: "a.example.org", Status: "up", Up: 2, Endpoints: 2}}
 	var all, one strings.Builder
 	o.Write(&all, Hints{}, t0)
@@ -104,7 +105,7 @@ func TestPlanOfDryRun(t *testing.T) {
 func TestRegionalFaultSuggestsNoLocalProbe(t *testing.T) {
 	h := Headline{
 		shown: "rota explain", services: []status.ServiceView{{Service: "a.example.org", Status: "up"}},
-		problems: []status.Problem{{Kind: "unreachable", Scope: status.ScopeServices, Services: []string{"a.example.org"}, Text: "Cut.", Next: "rota explain a.example.org"}},
+		problems: []problem.Problem{{Kind: "unreachable", Scope: problem.ScopeServices, Services: []string{"a.example.org"}, Text: "Cut.", Next: "rota explain a.example.org"}},
 	}
 	var b strings.Builder
 	if h.Write(&b, Hints{}); !strings.Contains(b.String(), "next: `rota get vantages`") {
@@ -113,7 +114,7 @@ func TestRegionalFaultSuggestsNoLocalProbe(t *testing.T) {
 }
 
 func TestBogusZoneIsAnOutage(t *testing.T) {
-	h := Headline{services: make([]status.ServiceView, 2), problems: []status.Problem{{Kind: "differs", Subject: "example.org", Bogus: true}}}
+	h := Headline{services: make([]status.ServiceView, 2), problems: []problem.Problem{{Kind: "differs", Subject: "example.org", Bogus: true}}}
 	var b strings.Builder
 	if h.Write(&b, Hints{}); !strings.HasPrefix(b.String(), "example.org: DOWN") {
 		t.Error(b.String())
@@ -127,7 +128,7 @@ func TestHeadlineOfAFrozenNode(t *testing.T) {
 	} {
 		h := Headline{
 			services: []status.ServiceView{{Service: "a.example.org", Status: "up"}, {Service: "b.example.org", Status: "up"}},
-			problems: []status.Problem{{Kind: "frozen", Scope: status.ScopeAll, Node: "fra", Next: next}},
+			problems: []problem.Problem{{Kind: "frozen", Scope: problem.ScopeAll, Node: "fra", Next: next}},
 		}
 		var b strings.Builder
 		h.Write(&b, Hints{})

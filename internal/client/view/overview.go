@@ -13,13 +13,15 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Overview is what `rota status` shows.
 type Overview struct {
-	Problems   api.List[status.Problem]         `json:"problems"`
+	Problems   api.List[problem.Problem]        `json:"problems"`
 	Cluster    *status.ClusterStatus            `json:"cluster,omitempty"`
 	Services   api.List[status.ServiceView]     `json:"services"`
 	Vantages   status.VantageList               `json:"vantages"`
@@ -84,7 +86,9 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 	first.Write(b, hints)
 	WriteFreeze(b, &o.Freeze) // first, because it explains why all else stays as it is
 	b.WriteString(RememberedText(first.problems) + TotalsText(o.Services.Items) + "\n\n")
-	isFreeze := func(p status.Problem) bool { return p.Kind == "frozen" && !slices.Contains(o.Freeze.Others, p.Node) }
+	isFreeze := func(p problem.Problem) bool {
+		return p.Kind == problem.KindFrozen && !slices.Contains(o.Freeze.Others, p.Node)
+	}
 	writeProblems(b, slices.DeleteFunc(slices.Clone(o.Problems.Items), isFreeze), o.Screen, hints, now)
 	writeFailoverReport(b, o.Failover, o.Screen, hints, now)
 	o.writeNode(b, hints, now)
@@ -105,7 +109,7 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 		fmt.Fprintf(b, "node %s, leader %s, term %d, event %d\n", c.Node, leader, c.Term, c.Applied)
 		WriteWarnings(b, withoutLackOfLeader(*c, o.Problems.Items))
 	}
-	votes, inSync := "voices heard", "in-step" // scripts look for these words
+	votes, inSync := "voices heard", string(status.ZoneInStep) // scripts look for these words
 	if o.Terminal {
 		votes, inSync = "votes received", "in sync"
 	}
@@ -134,21 +138,22 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 	}
 	for _, p := range o.Publishers.Items {
 		for _, z := range p.Zones {
-			if z.State == "standby" {
+			if z.State == status.ZoneStandby {
 				continue
 			}
-			if z.State == "in-step" {
-				z.State = inSync
+			word := z.State.Emphasized()
+			if z.State == status.ZoneInStep {
+				word = inSync
 			}
-			if z.State == "held" && onlyWaits(p.Publisher, z.Zone, o.Problems.Items) {
+			if z.State == status.ZoneHeld && onlyWaits(p.Publisher, z.Zone, o.Problems.Items) {
 				fmt.Fprintf(b, "publisher %s: %s waiting\n", p.Publisher, z.Zone.Short())
 				continue
 			}
-			fmt.Fprintf(b, "publisher %s: %s", p.Publisher, strings.TrimPrefix(z.Zone.Short()+" "+humanize.Emphasized(z.State), " "))
+			fmt.Fprintf(b, "publisher %s: %s", p.Publisher, strings.TrimPrefix(z.Zone.Short()+" "+word, " "))
 			if z.Error != "" {
 				fmt.Fprintf(b, " (%s)", z.Error)
 			}
-			if n := len(z.Held); n > 0 && z.State != "held" { // z.Error already has the number
+			if n := len(z.Held); n > 0 && z.State != status.ZoneHeld { // z.Error already has the number
 				fmt.Fprintf(b, ", %s held back: see `%s`", humanize.Count(n, "change"), hints.Command("rota plan"))
 			}
 			for _, note := range z.Notes {
@@ -169,9 +174,9 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 func (o *Overview) writeMaintenance(b *strings.Builder, now time.Time) {
 	for _, m := range o.Maintenance.Items {
 		switch {
-		case m.State == "running":
+		case m.State == status.WindowRunning:
 			fmt.Fprintf(b, "planned maintenance of %s runs until %s\n", m.Match, m.Until.UTC().Format("2006-01-02 15:04Z"))
-		case m.State == "planned" && m.From.Sub(now) < 24*time.Hour:
+		case m.State == status.WindowPlanned && m.From.Sub(now) < 24*time.Hour:
 			fmt.Fprintf(b, "planned maintenance of %s begins in %s\n", m.Match, humanize.Span(m.From.Sub(now)))
 		}
 	}
@@ -179,7 +184,7 @@ func (o *Overview) writeMaintenance(b *strings.Builder, now time.Time) {
 
 // withoutLackOfLeader leaves out the troubles that only repeat why a node decides alone, if that node still protects
 // every name. They would say that nothing can be decided. `rota cluster status` has all troubles.
-func withoutLackOfLeader(c status.ClusterStatus, problems []status.Problem) *status.ClusterStatus {
+func withoutLackOfLeader(c status.ClusterStatus, problems []problem.Problem) *status.ClusterStatus {
 	if status.ProtectsAll(problems) {
 		var rest []string
 		for i, text := range c.Trouble {
@@ -194,8 +199,8 @@ func withoutLackOfLeader(c status.ClusterStatus, problems []status.Problem) *sta
 }
 
 // onlyWaits reports whether the held changes of a zone need no person. The list of problems then says what they wait for.
-func onlyWaits(publisher string, zone rota.Name, problems []status.Problem) bool {
-	return slices.ContainsFunc(problems, func(p status.Problem) bool {
+func onlyWaits(publisher string, zone rota.Name, problems []problem.Problem) bool {
+	return slices.ContainsFunc(problems, func(p problem.Problem) bool {
 		return p.IsWaitingChange() && p.Publisher == publisher && p.Zone == zone.Short()
 	})
 }
@@ -210,9 +215,9 @@ func (o *Overview) listed() []status.ServiceView {
 	}
 	rank := func(s status.ServiceView) int {
 		switch {
-		case s.Status == "degraded" && s.Held > 0 && len(s.Failing) == 0 && !getOther(&s): // as somebody wants it
+		case s.Status == selection.ServiceDegraded && s.Held > 0 && len(s.Failing) == 0 && !s.ClientsGetOther(): // as somebody wants it
 			return 1
-		case IsBad(s), s.FailsOnTrial:
+		case status.IsBad(s), s.FailsOnTrial:
 			return 0
 		case s.Shift != nil && s.Shift.Runs():
 			return 1
@@ -265,7 +270,7 @@ func (o *Overview) writeServices(b *strings.Builder, items []status.ServiceView,
 	t, told := newServiceTable(o.Screen), map[toldNote]bool{}
 	for _, s := range items {
 		addServiceRow(t, &s, ServiceStatusText(s), now)
-		shared := slices.IndexFunc(o.Problems.Items, func(p status.Problem) bool { return slices.Contains(p.Services, s.Service) })
+		shared := slices.IndexFunc(o.Problems.Items, func(p problem.Problem) bool { return slices.Contains(p.Services, s.Service) })
 		notes := slices.DeleteFunc(failureNotes(&s, hints), func(text string) bool {
 			repeats := shared >= 0 && told[toldNote{shared, text}]
 			told[toldNote{shared, text}] = true
@@ -299,7 +304,7 @@ func WriteWarnings(b *strings.Builder, s *status.ClusterStatus) {
 
 // Bad reports whether a service is bad, or another installation owns a zone.
 func (o *Overview) Bad() bool {
-	bad := slices.ContainsFunc(o.Services.Items, IsBad)
+	bad := slices.ContainsFunc(o.Services.Items, status.IsBad)
 	for _, p := range o.Publishers.Items {
 		bad = bad || slices.ContainsFunc(p.Zones, func(z status.PublishedZone) bool { return z.Code == string(provider.CodeConflict) })
 	}

@@ -9,11 +9,12 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // Healthy services never push others out of the table, and a failure of many does not hide that of one.
 func TestTroubleIsListedFirst(t *testing.T) {
-	o := Overview{Problems: api.List[status.Problem]{Items: make([]status.Problem, 1)}}
+	o := Overview{Problems: api.List[problem.Problem]{Items: make([]problem.Problem, 1)}}
 	for i := range MaxListed {
 		hurt := fmt.Sprint("hurt", i)
 		o.Services.Items = append(o.Services.Items, status.ServiceView{Service: fmt.Sprint("good", i), Status: "up"}, status.ServiceView{Service: hurt, Status: "degraded"})

@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 // writeProblems writes what is wrong in the form that scripts know, the worst first, and a blank line.
-func writeProblems(b *strings.Builder, problems []status.Problem, screen Screen, hints Hints, now time.Time) {
+func writeProblems(b *strings.Builder, problems []problem.Problem, screen Screen, hints Hints, now time.Time) {
 	causes := asCauses(problems)
 	for i := range causes {
 		causes[i].Label = problems[i].Word()
@@ -23,10 +24,10 @@ func writeCauses(b *strings.Builder, causes []status.Cause, screen Screen, hints
 	causeList{screen: screen, earlyCommand: true}.write(b, causes, hints, now)
 }
 
-func asCauses(problems []status.Problem) []status.Cause {
+func asCauses(problems []problem.Problem) []status.Cause {
 	out := make([]status.Cause, len(problems))
 	for i := range problems {
-		out[i] = problems[i].AsCause()
+		out[i] = status.AsCause(&problems[i])
 	}
 	return out
 }
@@ -95,11 +96,11 @@ func nextStep(c *status.Cause, hints Hints) string {
 }
 
 // RememberedText is what to write before numbers of endpoints that are up, if a problem makes them outdated.
-func RememberedText(problems []status.Problem) string {
-	if slices.ContainsFunc(problems, func(p status.Problem) bool { return p.Alone }) {
+func RememberedText(problems []problem.Problem) string {
+	if slices.ContainsFunc(problems, func(p problem.Problem) bool { return p.Alone }) {
 		return "AS THIS NODE SEES IT: "
 	}
-	if slices.ContainsFunc(problems, func(p status.Problem) bool { return p.StopsVerdicts() }) {
+	if slices.ContainsFunc(problems, func(p problem.Problem) bool { return p.StopsVerdicts() }) {
 		return "LAST KNOWN, may be wrong now: "
 	}
 	return ""

@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 func TestWriteProblems(t *testing.T) {
 	var b strings.Builder
-	writeProblems(&b, []status.Problem{
+	writeProblems(&b, []problem.Problem{
 		{
 			Kind: "panic", Subject: "api.example.org", Since: t0.Add(-7 * time.Minute), Next: "rota explain api.example.org",
 			Text: "ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. That is 3 of 4 endpoints, too many to believe, so rota keeps answering all 4.",

@@ -7,18 +7,19 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 func TestOverviewDuringAReboot(t *testing.T) {
-	alone := status.Problem{Kind: "undecided", Subject: "web2", Alone: true, Level: status.LevelWarning}
+	alone := problem.Problem{Kind: "undecided", Subject: "web2", Alone: true, Level: problem.LevelWarning}
 	protects := alone
 	protects.ProtectsAll = true
-	held := status.Problem{Kind: "held", Subject: "bind", Publisher: "bind", Zone: "example.org", Level: status.LevelWarning}
+	held := problem.Problem{Kind: "held", Subject: "bind", Publisher: "bind", Zone: "example.org", Level: problem.LevelWarning}
 	waits := held
-	waits.Level = status.LevelNote
+	waits.Level = problem.LevelNote
 	for name, c := range map[string]struct {
-		problem status.Problem
+		problem problem.Problem
 		blocked string
 		want    []string
 	}{
@@ -28,11 +29,11 @@ func TestOverviewDuringAReboot(t *testing.T) {
 		"the wait is overdue":     {held, "", []string{"example.org HELD", "!(wanted)"}},
 		"a follower reads no DNS": {held, "standby", []string{"192.0.2.1 (wanted)"}},
 	} {
-		o := Overview{Problems: api.List[status.Problem]{Items: []status.Problem{c.problem}}, Cluster: &status.ClusterStatus{}}
+		o := Overview{Problems: api.List[problem.Problem]{Items: []problem.Problem{c.problem}}, Cluster: &status.ClusterStatus{}}
 		o.Cluster.Trouble = []string{rota.NothingDecided + ": there is no leader", "the clock is wrong"}
 		o.Cluster.TroubleKinds = []rota.TroubleKind{rota.TroubleUndecided, rota.TroubleClock}
 		o.Cluster.Others = []string{"web1 does not answer"}
-		o.Services.Items = []status.ServiceView{{Service: "www.example.org", Status: "up", Answer: []string{"192.0.2.1"}, Blocked: c.blocked}}
+		o.Services.Items = []status.ServiceView{{Service: "www.example.org", Status: "up", Answer: []string{"192.0.2.1"}, Blocked: status.ZoneState(c.blocked)}}
 		o.Publishers.Items = []status.PublisherStatus{{Publisher: "bind", Zones: []status.PublishedZone{{Zone: "example.org.", State: "held"}}}}
 		var b strings.Builder
 		o.Write(&b, Hints{}, t0)

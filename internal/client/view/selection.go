@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -21,7 +22,7 @@ import (
 type Selection struct {
 	Services  []status.ServiceView  `json:"services"`
 	Endpoints []status.EndpointView `json:"endpoints"`
-	Problems  []status.Problem      `json:"problems"`
+	Problems  []problem.Problem     `json:"problems"`
 
 	Failover *status.ServiceFailover `json:"failover,omitempty"` // nil: several services match
 
@@ -30,7 +31,7 @@ type Selection struct {
 
 // ReadSelection reads what matches, or everything if match is empty.
 func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selection, error) {
-	s := &Selection{Problems: []status.Problem{}}
+	s := &Selection{Problems: []problem.Problem{}}
 	q := client.Query(map[string]string{"match": match})
 	var endpoints api.List[status.EndpointView]
 	err := cl.Get(ctx, "/api/v1/endpoints", q, &endpoints)
@@ -92,7 +93,7 @@ func (s *Selection) writeForPeople(b *strings.Builder, match string, hints Hints
 	if len(s.Services) == 1 {
 		x := &s.Services[0]
 		writeAnswer(b, x, x.Label(), now)
-		if explained := slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.Gets != "" }); !explained {
+		if explained := slices.ContainsFunc(s.Problems, func(p problem.Problem) bool { return p.Gets != "" }); !explained {
 			writeNotes(b, x, hints)
 		} else {
 			writeNotesBesideProblem(b, x)
@@ -132,12 +133,12 @@ func (s *Selection) writeForScripts(b *strings.Builder, match string, hints Hint
 
 // writeAnswer writes the state of a service, and what its clients get.
 func writeAnswer(b *strings.Builder, x *status.ServiceView, state string, now time.Time) {
-	answer := "clients get " + status.WithUntouched(humanize.Few(ClientsOf(x), " "), x.Untouched) + status.ByPlace(x.Place, ClientsOf(x))
+	answer := "clients get " + status.WithUntouched(humanize.Few(x.ShownClients(), " "), x.Untouched) + status.ByPlace(x.Place, x.ShownClients())
 	if x.ClientsUnknown() {
-		answer = status.WantedText(cmp.Or(humanize.Few(wantedOf(x), " "), "no address"))
+		answer = status.WantedText(cmp.Or(humanize.Few(x.ShownWanted(), " "), "no address"))
 	}
 	fmt.Fprintf(b, "%s: %s, %d of %s up\n%s (ttl %d)", x.Service, state, x.Up, humanize.Count(x.Endpoints, "endpoint"), answer, x.TTL)
-	if !x.Changed.IsZero() && !getOther(x) {
+	if !x.Changed.IsZero() && !x.ClientsGetOther() {
 		fmt.Fprintf(b, " for %s", Age(x.LastChange(), now))
 	}
 	b.WriteByte('\n')
@@ -174,10 +175,10 @@ func writeNotesBesideProblem(b *strings.Builder, x *status.ServiceView) {
 }
 
 // listedProblems returns the problems that no other part of the output shows.
-func (s *Selection) listedProblems() []status.Problem {
+func (s *Selection) listedProblems() []problem.Problem {
 	problems := slices.Clone(s.Problems)
 	if s.Failover != nil { // it shows the same
-		problems = slices.DeleteFunc(problems, func(p status.Problem) bool { return p.IsUnready() })
+		problems = slices.DeleteFunc(problems, func(p problem.Problem) bool { return p.IsUnready() })
 	}
 	for i := range problems {
 		if p := &problems[i]; strings.HasPrefix(p.Next, "rota status ") { // which this is

@@ -10,46 +10,14 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// IsBad reports whether a service has an outage, or is not up although it should be, or whether its clients get something else than rota wants. A change that is about to be
-// written is not bad, and neither is a dry run.
-func IsBad(s status.ServiceView) bool {
-	return s.Level == status.LevelOutage || len(s.Unreachable) > 0 || s.Status != "up" && s.Status != "disabled" || getOther(&s) && slices.Contains([]string{"failing", "held", "frozen"}, s.Blocked)
-}
-
-// getOther reports whether clients get something else than rota wants, or may do so.
-func getOther(s *status.ServiceView) bool {
-	return s.Blocked != "" && s.Blocked != "standby" && !slices.Equal(slices.Sorted(slices.Values(ClientsOf(s))), slices.Sorted(slices.Values(wantedOf(s))))
-}
-
-// wantedOf returns what rota wants in the DNS that is blocked.
-func wantedOf(s *status.ServiceView) []string {
-	if len(s.Wanted) > 0 {
-		return s.WithoutOmitted(s.Wanted)
-	}
-	return s.Answered()
-}
-
-// notKnown stands for the addresses in a DNS that was never read.
-const notKnown = "the records in the DNS (not known)"
-
-// ClientsOf returns what clients of a service get. Nodes that do not lead do not know it: then it is the answer.
-func ClientsOf(s *status.ServiceView) []string {
-	switch {
-	case s.Clients == nil, s.Blocked == "standby" && len(s.Clients) == 0:
-		return s.Answered()
-	case len(s.Clients) == 0 && (s.Blocked == "unread" || s.Blocked == "failing"):
-		return []string{notKnown}
-	}
-	return s.Clients
-}
-
-// WantedMark returns what follows ClientsOf in a table if the node has not read those addresses in the DNS, or else "".
+// WantedMark returns what follows ServiceView.ShownClients in a table if the node has not read those addresses in the DNS, or else "".
 func WantedMark(s *status.ServiceView) string {
-	if (s.Blocked == "standby" || s.Unconfirmed) && len(ClientsOf(s)) > 0 {
+	if (s.Blocked == status.ZoneStandby || s.Unconfirmed) && len(s.ShownClients()) > 0 {
 		return " (wanted)"
 	}
 	return ""
@@ -61,18 +29,18 @@ const maxAddresses = 5
 // clientsGet says what clients of a service get, and if it is something else, what rota wants.
 func clientsGet(s *status.ServiceView) string {
 	if s.ClientsUnknown() {
-		return status.WantedText(cmp.Or(humanize.Names(wantedOf(s), maxAddresses), "no address"))
+		return status.WantedText(cmp.Or(humanize.Names(s.ShownWanted(), maxAddresses), "no address"))
 	}
-	get := status.WithUntouched(humanize.Names(ClientsOf(s), maxAddresses), s.Untouched)
-	if !getOther(s) {
-		return "clients get " + get + status.ByPlace(s.Place, ClientsOf(s))
+	get := status.WithUntouched(humanize.Names(s.ShownClients(), maxAddresses), s.Untouched)
+	if !s.ClientsGetOther() {
+		return "clients get " + get + status.ByPlace(s.Place, s.ShownClients())
 	}
-	return fmt.Sprintf("clients get %s; rota wants %s", get, cmp.Or(humanize.Names(wantedOf(s), maxAddresses), "no address"))
+	return fmt.Sprintf("clients get %s; rota wants %s", get, cmp.Or(humanize.Names(s.ShownWanted(), maxAddresses), "no address"))
 }
 
 // panicText says in plain words whom a service answers whose status is PANIC, and why.
 func panicText(s *status.ServiceView) string {
-	movedToDrained := s.Served.Gets == status.GetsStandby && s.Served.IsLastResort()
+	movedToDrained := s.Served.Gets == problem.GetsStandby && s.Served.IsLastResort()
 	if s.Lost != "" || len(s.Replaced) > 0 || movedToDrained { // its notes say it
 		return ""
 	}
@@ -83,7 +51,7 @@ func panicText(s *status.ServiceView) string {
 	keeps := "so clients still get the last good answer"
 	if len(s.Dead) > 0 {
 		keeps += ", including addresses that are down"
-	} else if s.Served.Gets == status.GetsFewer {
+	} else if s.Served.Gets == problem.GetsFewer {
 		keeps = "so these get all clients"
 	}
 	for _, x := range []struct {
@@ -128,7 +96,7 @@ func ServiceStatusText(s status.ServiceView) string {
 		return text + " (no " + s.Lost + ", fallback)"
 	case s.Lost != "":
 		return text + " (no " + s.Lost + ")"
-	case s.Status == "up" && len(s.Unstable) > 0:
+	case s.Status == selection.ServiceUp && len(s.Unstable) > 0:
 		return text + " (unstable)"
 	}
 	var modes []string
@@ -143,13 +111,13 @@ func ServiceStatusText(s status.ServiceView) string {
 	if len(modes) == 0 && len(s.Dead) > 0 {
 		return text + ", DEAD ADDRESS"
 	}
-	if len(modes) == 0 && s.Level == status.LevelOutage && (s.Status == "up" || s.Status == "disabled") {
+	if len(modes) == 0 && s.Level == problem.LevelOutage && (s.Status == selection.ServiceUp || s.Status == selection.ServiceDisabled) {
 		return text + ", OUTAGE"
 	}
 	if len(modes) == 0 {
 		return text
 	}
-	if s.Status != "panic" {
+	if s.Status != selection.ServicePanic {
 		text += ", PANIC"
 	}
 	return text + " (" + strings.Join(modes, ", ") + ")"

@@ -73,7 +73,7 @@ func TestBadService(t *testing.T) {
 		{"up", "dry-run", other, false},
 		{"up", "standby", nil, false},
 	} {
-		if got := IsBad(status.ServiceView{Status: x.status, Blocked: x.blocked, Clients: x.clients, Answer: []string{"192.0.2.1"}}); got != x.want {
+		if got := status.IsBad(status.ServiceView{Status: selection.ServiceState(x.status), Blocked: status.ZoneState(x.blocked), Clients: x.clients, Answer: []string{"192.0.2.1"}}); got != x.want {
 			t.Errorf("%s, %q: %v, want %v", x.status, x.blocked, got, x.want)
 		}
 	}

@@ -19,16 +19,16 @@ func newServiceTable(screen Screen) *Table {
 }
 
 func addServiceRow(t *Table, s *status.ServiceView, state string, now time.Time) {
-	answer := humanize.Few(ClientsOf(s), " ") + WantedMark(s)
+	answer := humanize.Few(s.ShownClients(), " ") + WantedMark(s)
 	t.Add(s.Service, state, fmt.Sprintf("%d/%d", s.Up, s.Endpoints), answer, Age(s.LastChange(), now))
 }
 
 // wantedNote says what rota wants in the DNS, if clients get something else.
 func wantedNote(s *status.ServiceView) []string {
-	if !getOther(s) {
+	if !s.ClientsGetOther() {
 		return nil
 	}
-	return []string{fmt.Sprintf("rota wants %s: %s", cmp.Or(humanize.Few(wantedOf(s), " "), "no address"), s.Obstacle)}
+	return []string{fmt.Sprintf("rota wants %s: %s", cmp.Or(humanize.Few(s.ShownWanted(), " "), "no address"), s.Obstacle)}
 }
 
 // failureNotes says which endpoints fail, and what follows for the answer. A problem of the service says the same.

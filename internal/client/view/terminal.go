@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -87,7 +88,7 @@ func (g *Glance) writeState(b *strings.Builder, hints Hints, now time.Time) {
 	if b.Len() > before {
 		b.WriteByte('\n')
 	}
-	isUrgent := func(c status.Cause) bool { return c.Level != status.LevelNote }
+	isUrgent := func(c status.Cause) bool { return c.Level != problem.LevelNote }
 	if g.Verbose || !slices.ContainsFunc(g.Digest.Causes, isUrgent) { // a risk can wait until the outage is over
 		writeRisks(b, g.node.Failover, g.Screen, hints, now)
 	}
@@ -207,12 +208,12 @@ func overrideCauses(all []api.ListedOverride) []status.Cause {
 			details += ": " + text.Clean(o.Reason)
 		}
 		out = append(out, status.Cause{
-			Label: overrideLabels[o.Action], Level: status.LevelNote, Subject: key.subject, Since: o.Set, By: o.Author,
+			Label: overrideLabels[o.Action], Level: problem.LevelNote, Subject: key.subject, Since: o.Set, By: o.Author,
 			Text: details, Next: o.EndCommand(), Ends: true,
 		})
 	}
 	if more := len(out) - mostOrders; more > 0 {
-		rest := status.Cause{Label: "overrides", Level: status.LevelNote, Subject: fmt.Sprintf("%d more", more), Next: "rota get overrides"}
+		rest := status.Cause{Label: "overrides", Level: problem.LevelNote, Subject: fmt.Sprintf("%d more", more), Next: "rota get overrides"}
 		return append(out[:mostOrders], rest)
 	}
 	return out

@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -18,12 +19,12 @@ const deadHostHeadline = "All names work; 192.0.2.10 is down"
 // deadHost returns the status after a host with some names has failed.
 func deadHost(names int) *Glance {
 	d := &status.Digest{Headline: status.Headline{Title: deadHostHeadline}, Total: names, Causes: []status.Cause{{
-		Label: "failed over", Level: status.LevelWarning, Subject: "192.0.2.10", Since: t0.Add(-8 * time.Second),
+		Label: "failed over", Level: problem.LevelWarning, Subject: "192.0.2.10", Since: t0.Add(-8 * time.Second),
 		Text: "rota cannot connect to 192.0.2.10 (refused).", Next: "rota status 192.0.2.10",
 	}}}
 	for i := range min(names, MaxListed) {
 		d.Services = append(d.Services, status.DigestEntry{Explained: true, Service: status.ServiceView{
-			Service: fmt.Sprintf("w%d.example.org", i), Status: "degraded", Served: status.Served{Gets: status.GetsStandby, Read: true},
+			Service: fmt.Sprintf("w%d.example.org", i), Status: "degraded", Served: status.Served{Gets: problem.GetsStandby, Read: true},
 			Up: 1, Endpoints: 2, Answer: []string{"192.0.2.11"}, Changed: t0.Add(-7 * time.Second),
 			Failing: []string{"192.0.2.10: down, connect: refused"},
 		}})
@@ -96,13 +97,13 @@ func TestDrainOfAHostIsOneEntry(t *testing.T) {
 
 func TestScriptsGetTheSentencesOfAProblemOnce(t *testing.T) {
 	var o Overview
-	shared := status.Problem{Kind: "degraded", Level: status.LevelWarning, Scope: status.ScopeServices, OnStandby: true}
+	shared := problem.Problem{Kind: "degraded", Level: problem.LevelWarning, Scope: problem.ScopeServices, OnStandby: true}
 	for _, entry := range deadHost(5).Digest.Services {
 		o.Services.Items = append(o.Services.Items, entry.Service)
 		shared.Services = append(shared.Services, entry.Service.Service)
 	}
 	shared.Services = shared.Services[1:] // the first service has a problem of its own
-	o.Problems = api.List[status.Problem]{Items: []status.Problem{shared}}
+	o.Problems = api.List[problem.Problem]{Items: []problem.Problem{shared}}
 	var b strings.Builder
 	o.Write(&b, Hints{}, t0)
 	statustest.Mentions(t, b.String(), "5 services: 5 degraded", "\nfailover ", "w4.example.org  degraded  1/2", "!failed over")

@@ -99,14 +99,14 @@ func (w *Watch) Status() []witness.ZoneStatus {
 }
 
 func addSecondary(z *witness.ProofZone, s nameserver.SecondaryStatus) {
-	server := witness.ProofServer{Server: s.Addr.String(), State: "in-step", Serial: s.Serial, Asked: s.Asked}
+	server := witness.ProofServer{Server: s.Addr.String(), State: witness.ServerInStep, Serial: s.Serial, Asked: s.Asked}
 	switch {
 	case s.Asked.IsZero():
-		server.State = "unasked"
+		server.State = witness.ServerUnasked
 	case !s.Since.IsZero():
-		server.State = "behind"
+		server.State = witness.ServerBehind
 	case s.Serial == 0:
-		server.State = "blind"
+		server.State = witness.ServerBlind
 		z.Blind = append(z.Blind, server.Server+" accepts NOTIFY but does not show its serial")
 	}
 	z.Servers = append(z.Servers, server)

@@ -230,7 +230,7 @@ func (z publishedZone) secondaries() readiness.Evidence {
 	if len(z.p.Primaries()) > 0 && z.primary == nil {
 		return notTried("the primary of %s has not told its serial", z.Zone)
 	}
-	if z.shared && slices.ContainsFunc(z.Servers, func(s witness.ProofServer) bool { return s.State == "behind" }) {
+	if z.shared && slices.ContainsFunc(z.Servers, func(s witness.ProofServer) bool { return s.State == witness.ServerBehind }) {
 		return notTried("several publishers write %s, so the serials of its name servers cannot be compared", z.Zone)
 	}
 	return holds

@@ -194,7 +194,7 @@ func (s sighting) ownSecondaries(z *config.Zone) readiness.Evidence {
 		return holds
 	}
 	inStep := func(server string) bool {
-		return slices.ContainsFunc(s.Servers, func(x witness.ProofServer) bool { return x.Server == server && x.State == "in-step" })
+		return slices.ContainsFunc(s.Servers, func(x witness.ProofServer) bool { return x.Server == server && x.State == witness.ServerInStep })
 	}
 	ownAnswers := slices.ContainsFunc(s.Servers, func(x witness.ProofServer) bool { return !isSecondary(x.Server) && x.Serial != 0 })
 	for _, secondary := range z.Transfer.Notify {

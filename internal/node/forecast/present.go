@@ -136,7 +136,7 @@ func (p Present) zones(publisher string) []status.PublishedZone {
 }
 
 func (p Present) isUnwritable(z status.PublishedZone) bool {
-	return z.State == "failing" && z.Zone != "" && z.Names == nil || p.Frozen
+	return z.State == status.ZoneFailing && z.Zone != "" && z.Names == nil || p.Frozen
 }
 
 // zoneNames adds to the configured zones those that the publisher has found: the change limit counts by zone.
@@ -159,7 +159,7 @@ func (p Present) recordsNotInSync(st *state.State, x *scenario.Publisher) []rota
 	var empty, read []rota.RRset
 	differs := map[rota.Name]bool{}
 	for _, z := range p.zones(x.Name) {
-		if z.State != "in-step" && len(z.Records)+z.Drift > 0 {
+		if z.State != status.ZoneInStep && len(z.Records)+z.Drift > 0 {
 			differs[z.Zone], read = true, append(read, z.Records...)
 		}
 	}

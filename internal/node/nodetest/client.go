@@ -22,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
@@ -104,9 +105,9 @@ func (m *Node) Status() (s status.ClusterStatus) {
 }
 
 // Problems returns the problems that the node lists.
-func (m *Node) Problems() []status.Problem {
+func (m *Node) Problems() []problem.Problem {
 	m.Cluster.T.Helper()
-	var list struct{ Items []status.Problem }
+	var list struct{ Items []problem.Problem }
 	m.Cluster.Must(m.Request("GET problems", nil, &list))
 	return list.Items
 }

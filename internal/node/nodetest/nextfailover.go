@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -75,11 +76,11 @@ func HasMetric(m *Node, line string) {
 }
 
 // AllHaveProblems checks the kinds of each node's problems.
-func AllHaveProblems(c *Cluster, kinds ...string) {
+func AllHaveProblems(c *Cluster, kinds ...problem.Kind) {
 	c.T.Helper()
 	for _, m := range c.Nodes {
 		problems := m.Problems()
-		if !slices.EqualFunc(problems, kinds, func(p status.Problem, kind string) bool { return p.Kind == kind }) {
+		if !slices.EqualFunc(problems, kinds, func(p problem.Problem, kind problem.Kind) bool { return p.Kind == kind }) {
 			c.T.Errorf("%s has the problems %+v, want %v", m.Name, problems, kinds)
 		}
 	}

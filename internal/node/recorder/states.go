@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
@@ -226,9 +227,9 @@ func reportsItself(e *rota.Endpoint) bool {
 var pastStatus = [...]history.State{rota.Unknown: history.Unknown, rota.Up: history.Up, rota.Down: history.Down, rota.Draining: history.Draining}
 
 // pastStates has the state for each status of a service. A disabled service has none.
-var pastStates = map[string]history.State{
-	"up": history.Up, "degraded": history.Degraded, "down": history.Down, "empty": history.Down,
-	"panic": history.Panic, "warmup": history.Unknown,
+var pastStates = map[selection.ServiceState]history.State{
+	selection.ServiceUp: history.Up, selection.ServiceDegraded: history.Degraded, selection.ServiceDown: history.Down, selection.ServiceEmpty: history.Down,
+	selection.ServicePanic: history.Panic, selection.ServiceWarmup: history.Unknown,
 }
 
 // pastServiceState returns the state of a service. It is down while clients fail, even if another endpoint is up.
@@ -236,7 +237,7 @@ func pastServiceState(svc *rota.Service, o status.Outcome) history.State {
 	switch {
 	case svc.Disabled:
 		return history.None
-	case o.Fails && (o.Status == "up" || o.Status == "degraded"):
+	case o.Fails && (o.Status == selection.ServiceUp || o.Status == selection.ServiceDegraded):
 		return history.Down
 	}
 	return pastStates[o.Status]

@@ -309,7 +309,7 @@ func TestHistoryHasWhatClientsGet(t *testing.T) {
 	inBind := func(zoneState string) func(*pastTest) {
 		return func(p *pastTest) {
 			records := []rota.RRset{{Name: "www.example.org.", Type: rota.TypeA, Data: []string{"192.0.2.10"}}}
-			zones := []status.PublishedZone{{Zone: "example.org.", State: zoneState, Records: records}}
+			zones := []status.PublishedZone{{Zone: "example.org.", State: status.ZoneState(zoneState), Records: records}}
 			p.dns.publishers = []status.PublisherStatus{{Publisher: "bind", Zones: zones}}
 		}
 	}

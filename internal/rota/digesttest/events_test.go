@@ -199,7 +199,8 @@ func (q *sequence) drawOrder() state.Event {
 		Author: "alice", Reason: "test", Set: q.now, Expires: q.now.Add(5 * time.Minute),
 	}
 	if q.oneIn(5) {
-		o.Author, o.Match = rota.FailoverAuthor, "site:ams"
+		o.SetKind(rota.OverrideForFailover)
+		o.Match = "site:ams"
 	}
 	set, lift := state.Event{Kind: state.EventOverride}, state.Event{Kind: state.EventLift}
 	for _, e := range q.drawEndpoints() {

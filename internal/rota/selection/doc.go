@@ -4,7 +4,7 @@
 //
 // # Files
 //
-//   - Input and result: input.go, selection.go, candidates.go, causes.go, status.go
+//   - Input and result: input.go, selection.go, candidates.go, causes.go, status.go, servicestate.go, enum_generated.go
 //   - The phases, for both address families: phases.go
 //   - One address family: family.go, mode.go, timers.go
 //   - Which priorities can serve: priorities.go, lostsites.go, hostnames.go, kubernetes.go, disputes.go

@@ -12,7 +12,7 @@ import (
 func TestSelectsLikeSeesEveryDifference(t *testing.T) {
 	later := time.Unix(1, 0)
 	ordinary := EndpointState{Health: rota.Up, Override: &rota.Override{Action: rota.ActionDrain}}
-	failover := &rota.Override{Action: rota.ActionDrain, Author: rota.FailoverAuthor, Match: "*"}
+	failover := &rota.Override{Action: rota.ActionDrain, Kind: rota.OverrideForFailover, Match: "*"}
 	for difference, change := range map[string]func(*EndpointState){
 		"endpoint":         func(s *EndpointState) { s.Endpoint = &rota.Endpoint{} },
 		"address":          func(s *EndpointState) { s.Address = netip.IPv6Loopback() },

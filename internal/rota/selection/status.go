@@ -163,20 +163,20 @@ func (s *Selection) OnlyHeldAreUp() bool {
 
 // ServiceStatus returns the status of a service in one word, the worst that applies. endpoints counts its endpoints by health, overridden
 // those with an override.
-func ServiceStatus(s *Selection, endpoints rota.StatusCounts, overridden int) string {
+func ServiceStatus(s *Selection, endpoints rota.StatusCounts, overridden int) ServiceState {
 	switch {
 	case endpoints.Total() == 0:
-		return "empty"
+		return ServiceEmpty
 	case !s.DisabledSince.IsZero():
-		return "disabled"
+		return ServiceDisabled
 	case endpoints.Up == 0 && endpoints.Down > 0, s.OnlyHeldAreUp():
-		return "down"
+		return ServiceDown
 	case s.Panic() != nil:
-		return "panic"
+		return ServicePanic
 	case s.WarmingUp():
-		return "warmup"
+		return ServiceWarmup
 	case endpoints.Up+endpoints.ExpectedDown < endpoints.Total() || endpoints.TooFew || overridden > 0 || len(s.Unexpected()) > 0:
-		return "degraded"
+		return ServiceDegraded
 	}
-	return "up"
+	return ServiceUp
 }

@@ -27,7 +27,7 @@ func TestServiceStatusIsTheWorstThatIsTrue(t *testing.T) {
 		{"degraded", selection(ModeNormal, ModeNormal), rota.StatusCounts{Up: 2}, 1},
 		{"up", selection(ModeNormal, ModeNormal), rota.StatusCounts{Up: 2}, 0},
 	} {
-		if got := ServiceStatus(c.selection, c.endpoints, c.overridden); got != c.want {
+		if got := ServiceStatus(c.selection, c.endpoints, c.overridden); string(got) != c.want {
 			t.Errorf("%+v, %d overridden: %s, want %s", c.endpoints, c.overridden, got, c.want)
 		}
 	}

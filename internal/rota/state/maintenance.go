@@ -92,7 +92,8 @@ func (s *State) PlannedMaintenance(now time.Time) PlannedChange {
 			if s.overrides.endedSince(id, from) {
 				continue
 			}
-			o := rota.Override{Endpoint: id, Action: w.Action, Author: rota.PlannedAuthor, Reason: w.Reason, Set: now, Expires: until}
+			o := rota.Override{Endpoint: id, Action: w.Action, Reason: w.Reason, Set: now, Expires: until}
+			o.SetKind(rota.OverrideForWindow)
 			if x, ok := wanted[id]; !ok || cmp.Or(cmp.Compare(o.Action.Strictness(), x.Action.Strictness()), o.Expires.Compare(x.Expires)) > 0 {
 				wanted[id] = o
 			}
@@ -102,7 +103,7 @@ func (s *State) PlannedMaintenance(now time.Time) PlannedChange {
 		return PlannedChange{Next: out.Next}
 	}
 	for _, o := range s.Overrides() {
-		if o.Author != rota.PlannedAuthor || !o.ActiveAt(now) {
+		if o.Kind != rota.OverrideForWindow || !o.ActiveAt(now) {
 			continue
 		}
 		switch w, ok := wanted[o.Endpoint]; {
@@ -155,7 +156,7 @@ func (s *overrideSet) endedSince(id rota.EndpointID, from time.Time) bool {
 
 // rememberEnded remembers that a person ended the planned maintenance of an endpoint, as long as a window runs.
 func (s *overrideSet) rememberEnded(id rota.EndpointID, now time.Time) {
-	if slices.ContainsFunc(s.of(id), func(o *rota.Override) bool { return o.Author == rota.PlannedAuthor && o.ActiveAt(now) }) {
+	if slices.ContainsFunc(s.of(id), func(o *rota.Override) bool { return o.Kind == rota.OverrideForWindow && o.ActiveAt(now) }) {
 		s.ended = append(s.ended[:len(s.ended):len(s.ended)], EndedByPerson{id, now})
 	}
 }

@@ -53,6 +53,7 @@ func (r *replay) ordersBefore() (out []state.Event) {
 	oldest, known := r.Records[0].Event.At, map[rota.EndpointID]bool{}
 	add := func(o rota.Override) {
 		o.Set = rota.Later(o.Set, r.longAgo())
+		o.SetKind(rota.OverrideKindOf(o.Author))
 		out = append(out, state.Event{Kind: state.EventOverride, At: o.Set, Author: o.Author, Overrides: []rota.Override{o}})
 	}
 	for _, o := range r.State.Overrides() {

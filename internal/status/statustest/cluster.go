@@ -220,7 +220,7 @@ func (x *Cluster) Override(after time.Duration, author, reason string, action ro
 	for _, a := range addresses {
 		e.Overrides = append(e.Overrides, rota.Override{
 			Endpoint: rota.EndpointID{Service: rota.MustParseName(service), Address: netip.MustParseAddr(a)}, Action: action,
-			Author: author, Reason: reason, Set: e.At, Expires: e.At.Add(time.Hour),
+			Author: author, Kind: rota.OverrideKindOf(author), Reason: reason, Set: e.At, Expires: e.At.Add(time.Hour),
 		})
 	}
 	x.Must(x.T, e)
@@ -251,7 +251,7 @@ func (x *Cluster) InStep(publisher string) {
 		st := x.State()
 		p := status.PublisherStatus{Publisher: publisher, Type: "rfc2136"}
 		for _, name := range []rota.Name{"example.net.", "example.org."} {
-			z := status.PublishedZone{Zone: name, State: "in-step", Read: Start}
+			z := status.PublishedZone{Zone: name, State: status.ZoneInStep, Read: Start}
 			for svc := range st.ServiceList().All() {
 				for _, want := range st.WantsOf(svc, rota.DefaultPlace) {
 					if svc.Name.In(name) && len(want.Set.Data) > 0 {

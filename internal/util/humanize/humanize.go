@@ -84,9 +84,10 @@ func Addresses(as []netip.Addr) []string {
 }
 
 // Emphasized writes a bad status in capitals, so that it stands out without colour.
-func Emphasized(s string) string {
+func Emphasized[Word ~string](word Word) string {
+	s := string(word)
 	switch s {
-	case "down", "panic", "drain", "failing", "held", "empty", "frozen", "released", "drift", "draining", "disabled":
+	case "down", "panic", "drain", "held", "empty", "drift", "draining", "disabled":
 		return strings.ToUpper(s)
 	case "maintenance":
 		return "MAINT"
@@ -157,3 +158,26 @@ func OneOf(words []string) string {
 	}
 	return strings.Join(words[:len(words)-1], ", ") + " or " + words[len(words)-1]
 }
+
+// MaxInSentence is the number of endpoints, vantages or names that a sentence lists.
+const MaxInSentence = 3
+
+// InQuotes returns a person's words as an addition to a sentence, or "" if there are none.
+func InQuotes(text string) string {
+	if text == "" {
+		return ""
+	}
+	return " (“" + text + "”)"
+}
+
+// Strings returns the text of each value.
+func Strings[T fmt.Stringer](values []T) []string {
+	out := make([]string, len(values))
+	for i, x := range values {
+		out[i] = x.String()
+	}
+	return out
+}
+
+// JoinSentences joins two texts with a space. Either may be empty.
+func JoinSentences(a, b string) string { return strings.TrimSpace(a + " " + strings.TrimSpace(b)) }

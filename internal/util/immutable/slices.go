@@ -50,3 +50,12 @@ func Filter[T any](list []T, keep func(T) bool) []T {
 func Except[T comparable](list, others []T) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return slices.Contains(others, x) })
 }
+
+// Mapped returns a new list with the result of convert for each item.
+func Mapped[T, U any](list []T, convert func(T) U) []U {
+	out := make([]U, len(list))
+	for i, x := range list {
+		out[i] = convert(x)
+	}
+	return out
+}

@@ -1,4 +1,4 @@
-package status
+package eventtext
 
 import (
 	"cmp"
@@ -11,7 +11,12 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
+
+// lateAfter is how long an order or a verdict may need to become an event. A later event has waited for a leader, or
+// repeats an earlier verdict.
+const lateAfter = 5 * time.Second
 
 // DataChange writes the data that a change removed and added.
 func DataChange(before, after []string) string {
@@ -26,8 +31,8 @@ func DataChange(before, after []string) string {
 	return strings.TrimSpace(humanize.Few(gone, " ") + " " + humanize.Few(come, " "))
 }
 
-// ActorText names for people who caused an event. Callers on the unix socket are known by the number of their user, whose name other machines may not know.
-func ActorText(actor string) string {
+// Actor names for people who caused an event. Callers on the unix socket are known by the number of their user, whose name other machines may not know.
+func Actor(actor string) string {
 	uid, ok := strings.CutPrefix(actor, "unix:")
 	switch {
 	case actor == "":
@@ -40,12 +45,12 @@ func ActorText(actor string) string {
 	return actor
 }
 
-// PersonText is ActorText for sentences about people, which do not say whether the person has signed in through a proxy.
-func PersonText(actor string) string {
+// Person is Actor for sentences about people, which do not say whether the person has signed in through a proxy.
+func Person(actor string) string {
 	if name, byProxy := strings.CutPrefix(actor, state.ProxyActor); byProxy {
 		return name
 	}
-	return ActorText(actor)
+	return Actor(actor)
 }
 
 // editedParts names what an edit of the configuration changed.
@@ -77,8 +82,8 @@ func zonesText(file *state.NodeZones) string {
 	return "static records of " + humanize.Few(names, ", ")
 }
 
-// EventText writes in one line what an event did, for scripts and the log. People get EventSentence.
-func EventText(r explain.Record) string {
+// Summary writes in one line what an event did, for scripts and the log. People get Sentence.
+func Summary(r explain.Record) string {
 	e := r.Event
 	var out []string
 	shifts := shiftChanges(&r)
@@ -145,14 +150,14 @@ func EventText(r explain.Record) string {
 		out = append(out, humanize.Few(lifted, "; "))
 	case state.EventFailback:
 		if len(e.Failback) > 0 { // a filter may have left none
-			out = append(out, "failback "+humanize.Few(ShortNames(e.Failback), ", "))
+			out = append(out, "failback "+humanize.Few(rota.ShortNames(e.Failback), ", "))
 		}
 	case state.EventShift:
 		if e.Shift != nil {
 			out = append(out, shiftOrderText(e.Shift))
 		}
 	case state.EventHold:
-		out = append(out, humanize.Few(mapped(e.Failovers, heldText), "; "))
+		out = append(out, humanize.Few(immutable.Mapped(e.Failovers, heldText), "; "))
 	case state.EventDNSSEC:
 		zones := make([]string, len(e.Signed))
 		for i, z := range e.Signed {
@@ -173,7 +178,7 @@ func EventText(r explain.Record) string {
 	case state.EventTick:
 		out = timerTexts(&r)
 		if len(out)+len(shifts) == 0 {
-			out = append(out, unknownTimerText)
+			out = append(out, UnknownTimer)
 		}
 	case state.EventFreeze:
 		out = append(out, "FROZEN: answers no longer change automatically")
@@ -181,7 +186,7 @@ func EventText(r explain.Record) string {
 		out = append(out, "thawed")
 	case state.EventInstruct:
 		if x := e.Instruction; x != nil {
-			out = append(out, InstructionText(*x))
+			out = append(out, Instruction(*x))
 		}
 	case state.EventRegister, state.EventDeregister:
 		for _, x := range e.Registrations {
@@ -204,7 +209,7 @@ func EventText(r explain.Record) string {
 			}
 		}
 	case state.EventResolve:
-		out = append(out, humanize.Few(mapped(e.Resolved, resolvedClause), "; "))
+		out = append(out, humanize.Few(immutable.Mapped(e.Resolved, resolvedClause), "; "))
 	case state.EventJoin:
 		if e.Join != nil {
 			out = append(out, "agent "+e.Join.Agent+" joined")
@@ -335,8 +340,8 @@ func authorityText(a *state.Authority) string {
 	return "change of the cluster's CA: the old CA is no longer trusted"
 }
 
-// InstructionText describes an instruction to publishers.
-func InstructionText(x state.Instruction) string {
+// Instruction describes an instruction to publishers.
+func Instruction(x state.Instruction) string {
 	text := string(x.Verb) + " " + cmp.Or(x.Publisher, "every publisher")
 	if x.Zone != "" {
 		text += " " + x.Zone.Short()
@@ -347,8 +352,14 @@ func InstructionText(x state.Instruction) string {
 	if x.To != "" {
 		text += " to " + x.To
 	}
-	if names := ShortNames(x.Names); len(names) > 0 {
+	if names := rota.ShortNames(x.Names); len(names) > 0 {
 		text += ": " + humanize.Few(names, " ")
 	}
 	return text
 }
+
+// EventLocal is the kind of Options.LocalRecords. No log has such an event.
+const EventLocal state.EventKind = "local"
+
+// UnknownTimer explains a tick without an explain.Timer, such as one that an older release has recorded.
+const UnknownTimer = "a time limit ended"

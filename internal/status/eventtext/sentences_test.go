@@ -1,4 +1,4 @@
-package status
+package eventtext
 
 import (
 	"fmt"
@@ -99,7 +99,7 @@ func TestEachKindOfEventHasASentence(t *testing.T) {
 	tried := map[state.EventKind]bool{}
 	for want, e := range events {
 		tried[e.Kind] = true
-		if got := EventSentence(explain.Record{Event: e}); got != want {
+		if got := Sentence(explain.Record{Event: e}); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
@@ -112,7 +112,7 @@ func TestEachKindOfEventHasASentence(t *testing.T) {
 
 func declaredEventKinds(t *testing.T) (kinds []state.EventKind) {
 	t.Helper()
-	files, _ := filepath.Glob("../rota/state/*.go")
+	files, _ := filepath.Glob("../../rota/state/*.go")
 	declaration := regexp.MustCompile(`EventKind = "(\w+)"`)
 	for _, file := range files {
 		source, err := os.ReadFile(file)
@@ -167,7 +167,7 @@ func TestSentencesOfFailovers(t *testing.T) {
 			Event: state.Event{Kind: state.EventRestore, Actor: "ann"}, Refused: "it is too new",
 		},
 	} {
-		if got := EventSentence(r); got != want {
+		if got := Sentence(r); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package status
+package eventtext
 
 import (
 	"cmp"
@@ -11,12 +11,13 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// EventSentence tells people what happened in an event, who ordered it, and how the answers changed. Scripts get
-// EventText. The sentence needs only the record, so a command can write it without the state.
-func EventSentence(r explain.Record) string {
+// Sentence tells people what happened in an event, who ordered it, and how the answers changed. Scripts get
+// Summary. The sentence needs only the record, so a command can write it without the state.
+func Sentence(r explain.Record) string {
 	e := &r.Event
 	what := whatHappened(&r)
 	hasOtherReason := func(o rota.Override) bool { return o.Reason != e.Reason }
@@ -24,7 +25,7 @@ func EventSentence(r explain.Record) string {
 	repeatsAuthor := e.Reason == DefaultReason(e.Kind, strings.TrimPrefix(orderedBy(e), "token:"))
 	saysMore := slices.Contains(kindsWithOwnReason, e.Kind) && !repeatsAuthor
 	if what != "" && saysMore && !reasonsDiffer {
-		what += inQuotes(e.Reason)
+		what += humanize.InQuotes(e.Reason)
 	}
 	clauses := []string{what}
 	if r.Refused != "" {
@@ -65,7 +66,7 @@ func whatHappened(r *explain.Record) string {
 	case e.Kind == state.EventVerdicts:
 		return strings.Join(verdictClauses(e), "; ")
 	case e.Kind == state.EventTick:
-		return capitalized(cmp.Or(strings.Join(timerTexts(r), "; "), unknownTimerText))
+		return capitalized(cmp.Or(strings.Join(timerTexts(r), "; "), UnknownTimer))
 	case e.Kind == EventLocal:
 		return capitalized(e.Reason)
 	case e.Kind == state.EventSpec:
@@ -123,8 +124,8 @@ func routineClause(e *state.Event) string {
 	case e.Serial != nil:
 		return fmt.Sprintf("Zone %s continues above serial %d, which a secondary has", e.Serial.Zone.Short(), e.Serial.Serial)
 	case e.Kind == state.EventVantages:
-		names := mapped(e.Vantages, func(v rota.Vantage) string { return v.Name })
-		return "The checks now run on " + cmp.Or(humanize.Names(names, maxNamed), "no node or agent")
+		names := immutable.Mapped(e.Vantages, func(v rota.Vantage) string { return v.Name })
+		return "The checks now run on " + cmp.Or(humanize.Names(names, humanize.MaxInSentence), "no node or agent")
 	case e.Kind == state.EventNodes:
 		return capitalized(cmp.Or(eachOf(e.Nodes, "node", nodeClause), "the keys of the nodes changed"))
 	case e.Kind == state.EventResolve:
@@ -134,7 +135,7 @@ func routineClause(e *state.Event) string {
 	case e.Kind == state.EventLoad:
 		return "The load changed the shares of " + eachOf(e.Balances, "name", explain.Balance)
 	case e.Kind == state.EventDNSSEC:
-		return "The DNSSEC keys or signatures changed for " + strings.Join(atMost(stringsOf(e.Signed), "zone"), "; ")
+		return "The DNSSEC keys or signatures changed for " + strings.Join(atMost(humanize.Strings(e.Signed), "zone"), "; ")
 	}
 	return fmt.Sprintf("This version of rota cannot describe an event of the kind %q", e.Kind)
 }
@@ -145,16 +146,16 @@ func orderedBy(e *state.Event) string {
 	if e.Kind == state.EventOverride && len(e.Overrides) > 0 {
 		author = e.Overrides[0].Author
 	}
-	isPerson := author != "" && author != rota.FailoverAuthor && author != RebootAuthor
+	isPerson := author != "" && author != rota.FailoverAuthor && author != rota.RebootAuthor
 	if isPerson && strings.HasPrefix(e.Actor, "unix:") {
 		return author
 	}
-	return PersonText(cmp.Or(e.Actor, author, "rota"))
+	return Person(cmp.Or(e.Actor, author, "rota"))
 }
 
 func configurationClause(r *explain.Record) string {
 	e := &r.Event
-	loaded := PersonText(cmp.Or(e.Actor, "rota")) + " loaded the configuration"
+	loaded := Person(cmp.Or(e.Actor, "rota")) + " loaded the configuration"
 	if e.Spec != nil {
 		return loaded + ", with " + humanize.Count(len(e.Spec.Services)+r.Omitted.Services, "service")
 	}
@@ -166,7 +167,7 @@ func configurationClause(r *explain.Record) string {
 	case len(parts) > 0 && r.Omitted.Services > 0:
 		return fmt.Sprintf("%s, with changes to %s and many more", loaded, parts[0])
 	case len(parts) > 0:
-		return loaded + ", with changes to " + humanize.Names(parts, maxNamed)
+		return loaded + ", with changes to " + humanize.Names(parts, humanize.MaxInSentence)
 	case e.Zones != nil:
 		return loaded + ": " + zonesText(e.Zones)
 	}
@@ -199,7 +200,7 @@ func overrideClause(who string, all []rota.Override) string {
 		return who + " set an override"
 	}
 	endpoints := endpointsOf(all)
-	if all[0].Author == rota.FailoverAuthor {
+	if all[0].Kind == rota.OverrideForFailover {
 		return who + " ordered a failover away from " + endpoints
 	}
 	return fmt.Sprintf(cmp.Or(overrideFormats[all[0].Action], "%s set an override for %s"), who, endpoints)
@@ -210,7 +211,7 @@ func isPlannedMaintenance(e *state.Event) bool {
 }
 
 func endpointsOf(overrides []rota.Override) string {
-	return endpointsInNames(mapped(overrides, func(o rota.Override) rota.EndpointID { return o.Endpoint }))
+	return endpointsInNames(immutable.Mapped(overrides, func(o rota.Override) rota.EndpointID { return o.Endpoint }))
 }
 
 // endpointsInNames returns such as "192.0.2.10 in 20 names".
@@ -218,9 +219,9 @@ func endpointsInNames(ids []rota.EndpointID) string {
 	if len(ids) == 0 {
 		return "another endpoint"
 	}
-	addresses := humanize.Distinct(mapped(ids, func(id rota.EndpointID) string { return id.Address.String() }))
-	names := mapped(ids, func(id rota.EndpointID) rota.Name { return id.Service })
-	return humanize.Names(addresses, maxNamed) + " in " + namesOrCount(names)
+	addresses := humanize.Distinct(immutable.Mapped(ids, func(id rota.EndpointID) string { return id.Address.String() }))
+	names := immutable.Mapped(ids, func(id rota.EndpointID) rota.Name { return id.Service })
+	return humanize.Names(addresses, humanize.MaxInSentence) + " in " + namesOrCount(names)
 }
 
 var instructionFormats = map[state.Verb]string{
@@ -235,9 +236,9 @@ var instructionFormats = map[state.Verb]string{
 func instructionClause(x *state.Instruction) string {
 	format, known := instructionFormats[x.Verb]
 	if !known {
-		return "gave the instruction " + InstructionText(*x)
+		return "gave the instruction " + Instruction(*x)
 	}
-	subject := cmp.Or(shortName(x.Zone), "all zones")
+	subject := cmp.Or(x.Zone.Short(), "all zones")
 	if len(x.Names) > 0 {
 		subject = namesOrCount(x.Names)
 	}
@@ -252,9 +253,9 @@ func instructionClause(x *state.Instruction) string {
 }
 
 func hostsText(all []rota.Registration) string {
-	return humanize.Names(mapped(all, func(x rota.Registration) string {
+	return humanize.Names(immutable.Mapped(all, func(x rota.Registration) string {
 		return x.Host + humanize.InBrackets(strings.Join(humanize.Addresses(x.Addresses), ", "))
-	}), maxNamed)
+	}), humanize.MaxInSentence)
 }
 
 // leadClause does not say that the leader has changed, because a change of the data format is an event of the same kind.
@@ -285,17 +286,17 @@ func publishedClause(p *state.Published) string {
 	case len(written) == 0:
 		return publisher + " found nothing left to remove in " + p.Zone.Short()
 	}
-	names := namesOrCount(mapped(written, func(c rota.Change) rota.Name { return c.Key().Name }))
+	names := namesOrCount(immutable.Mapped(written, func(c rota.Change) rota.Name { return c.Key().Name }))
 	var removed, added []string
 	for _, c := range written {
 		removed, added = append(removed, c.Removed()...), append(added, c.Added()...)
 	}
 	var data []string
 	if len(removed) > 0 {
-		data = append(data, "removed "+humanize.Names(humanize.Distinct(removed), maxNamed))
+		data = append(data, "removed "+humanize.Names(humanize.Distinct(removed), humanize.MaxInSentence))
 	}
 	if len(added) > 0 {
-		data = append(data, "added "+humanize.Names(humanize.Distinct(added), maxNamed))
+		data = append(data, "added "+humanize.Names(humanize.Distinct(added), humanize.MaxInSentence))
 	}
 	if slices.ContainsFunc(written, func(c rota.Change) bool { return c.Why == rota.WhyWrittenAlone }) {
 		data = append(data, rota.WhyWrittenAlone)
@@ -306,7 +307,7 @@ func publishedClause(p *state.Published) string {
 func discoveryClause(d *rota.Discovered) string {
 	var found []string
 	if len(d.Services) > 0 {
-		found = append(found, "has new settings for "+namesOrCount(mapped(d.Services, func(s rota.Service) rota.Name { return s.Name })))
+		found = append(found, "has new settings for "+namesOrCount(immutable.Mapped(d.Services, func(s rota.Service) rota.Name { return s.Name })))
 	}
 	if len(d.Gone) > 0 {
 		found = append(found, "no longer has "+namesOrCount(d.Gone))
@@ -324,28 +325,20 @@ func namesOrCount(names []rota.Name) string {
 	if len(distinct) == 0 || len(distinct) > mostListed {
 		return humanize.Count(len(distinct), "name")
 	}
-	return humanize.Names(ShortNames(distinct), mostListed)
+	return humanize.Names(rota.ShortNames(distinct), mostListed)
 }
 
 // atMost returns the first clauses of a list, and counts the others.
 func atMost(clauses []string, noun string) []string {
-	if more := len(clauses) - maxNamed; more > 0 {
-		return append(clauses[:maxNamed:maxNamed], "and "+humanize.Count(more, "more "+noun))
+	if more := len(clauses) - humanize.MaxInSentence; more > 0 {
+		return append(clauses[:humanize.MaxInSentence:humanize.MaxInSentence], "and "+humanize.Count(more, "more "+noun))
 	}
 	return clauses
 }
 
 // eachOf describes the first elements of a list, and counts the others.
 func eachOf[T any](list []T, noun string, describe func(T) string) string {
-	return strings.Join(atMost(mapped(list, describe), noun), "; ")
-}
-
-func mapped[T, U any](list []T, convert func(T) U) []U {
-	out := make([]U, len(list))
-	for i, x := range list {
-		out[i] = convert(x)
-	}
-	return out
+	return strings.Join(atMost(immutable.Mapped(list, describe), noun), "; ")
 }
 
 // capitalized is for clauses that begin with a word of rota. Names of people and nodes keep their spelling.

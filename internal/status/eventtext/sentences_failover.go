@@ -1,4 +1,4 @@
-package status
+package eventtext
 
 import (
 	"cmp"
@@ -47,7 +47,7 @@ func verdictClauses(e *state.Event) []string {
 	for _, group := range []*grouped[string, string]{&failed, &others} {
 		for _, predicate := range group.keys {
 			servers := humanize.Distinct(group.values[predicate])
-			out = append(out, humanize.Clause(humanize.Names(servers, maxNamed), predicate))
+			out = append(out, humanize.Clause(humanize.Names(servers, humanize.MaxInSentence), predicate))
 		}
 	}
 	return atMost(out, "check result")
@@ -93,7 +93,7 @@ func verdictPredicate(v *rota.Verdict, port string, isOld bool) string {
 	case v.Status == rota.Down || v.Status == rota.Draining:
 		return predicate + becauseOf(v.Votes)
 	case len(v.UnreachableFrom) > 0:
-		return predicate + ", but cannot be reached from " + humanize.Names(v.UnreachableFrom, maxNamed)
+		return predicate + ", but cannot be reached from " + humanize.Names(v.UnreachableFrom, humanize.MaxInSentence)
 	case v.Weight > 0:
 		return fmt.Sprintf("%s, at %d %% of the weight", predicate, v.Weight)
 	}
@@ -102,7 +102,7 @@ func verdictPredicate(v *rota.Verdict, port string, isOld bool) string {
 
 // becauseOf gives the reason that most votes have.
 func becauseOf(votes []rota.Vote) string {
-	reason := downReason(votes)
+	reason := DownReason(votes)
 	isRefusal := func(v rota.Vote) bool { return v.Class == rota.ClassRefused && explain.FailureOf(v) == reason }
 	if slices.ContainsFunc(votes, isRefusal) {
 		return " because connections are refused"
@@ -135,8 +135,8 @@ type answerPhrase struct{ before, after string }
 // phraseOf returns the zero value if neither the addresses nor the way in which rota chooses them have changed.
 func phraseOf(t *explain.Transition) answerPhrase {
 	c := rota.Change{Old: rota.RRset{Data: t.Before}, New: rota.RRset{Data: t.After}}
-	removed, added := humanize.Names(c.Removed(), maxNamed), humanize.Names(c.Added(), maxNamed)
-	answer := cmp.Or(humanize.Names(t.After, maxNamed), "no address")
+	removed, added := humanize.Names(c.Removed(), humanize.MaxInSentence), humanize.Names(c.Added(), humanize.MaxInSentence)
+	answer := cmp.Or(humanize.Names(t.After, humanize.MaxInSentence), "no address")
 	switch {
 	case t.Mode == selection.ModeFallback && t.Was != t.Mode: // a CNAME, which the transition does not have
 		return answerPhrase{"too few endpoints of ", " are up (panic), and the answer is the fallback"}
@@ -160,4 +160,19 @@ func phraseOf(t *explain.Transition) answerPhrase {
 		return answerPhrase{added + " joined the answer of ", ""}
 	}
 	return answerPhrase{}
+}
+
+// DownReason returns the reason that most votes against an endpoint have.
+func DownReason(votes []rota.Vote) string {
+	most, count := "", map[string]int{}
+	for i := range votes {
+		if v := &votes[i]; v.Status == rota.Down || v.Status == rota.Draining {
+			reason := explain.FailureOf(*v)
+			count[reason]++
+			if most == "" || count[reason] > count[most] {
+				most = reason
+			}
+		}
+	}
+	return most
 }
