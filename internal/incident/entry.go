@@ -134,12 +134,6 @@ func (e *entry) concerns(n rota.Name) bool { return e.hits(n.Short(), time.Time{
 
 func (e *entry) hasSameID(o *entry) bool { return e.ID == o.ID }
 
-func (e *entry) lacksOnlyRowsOf(o *entry) bool {
-	lacksRows := e.Rows == nil && o.Rows != nil
-	hasSameEnd := !o.isOpen() && e.last().Ended.Equal(o.last().Ended)
-	return lacksRows && hasSameEnd
-}
-
 // isSame reports whether two nodes have recorded the same incident.
 func (e *entry) isSame(o *entry) bool {
 	overlapsInTime := e.takesFaultsAt(o.began()) && o.takesFaultsAt(e.began())

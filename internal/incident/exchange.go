@@ -140,12 +140,8 @@ func (j *Journal) Follow(ask func(Request) (Reply, error), now time.Time) error 
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	own := j.entries
-	j.entries = slices.DeleteFunc(slices.Clone(own), func(e *entry) bool { return offered[e.ID] && slices.Contains(r.Differ, e.ID) })
+	j.entries = slices.DeleteFunc(slices.Clone(j.entries), func(e *entry) bool { return offered[e.ID] && slices.Contains(r.Differ, e.ID) })
 	for _, e := range news {
-		if i := slices.IndexFunc(own, e.hasSameID); i >= 0 && e.lacksOnlyRowsOf(own[i]) {
-			e = own[i] // a leader of an older release has dropped them, so they wait here for the next leader
-		}
 		if !slices.ContainsFunc(j.entries, e.hasSameID) {
 			j.entries = append(j.entries, e)
 		}

@@ -89,7 +89,7 @@ func (p *answers) describeNodes(c *api.AnswerCounts, in period) (since time.Time
 		}
 	}
 	if missing != nil {
-		p.Missing = "The answers of " + humanize.Names(missing, len(missing)) + " are missing. A node is left out if it cannot be reached or runs an older version of rota."
+		p.Missing = "The answers of " + humanize.Names(missing, len(missing)) + " are missing. A node is left out if it cannot be reached."
 	}
 	if counting != nil {
 		p.Notes = append(p.Notes, "Counted by "+humanize.Names(counting, len(counting))+".",

@@ -309,7 +309,9 @@ func (v *evidence) NeedsAllMetrics(svc *rota.Service, sel *selection.Selection, 
 		return false
 	}
 	health, overridden := countByHealth(v.State, svc, sel, v.Now)
-	if selection.ServiceStatus(sel, health, overridden) == selection.ServiceDegraded || health.Up+health.ExpectedDown != health.Total() || overridden > 0 || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.State.Health().Trials(svc.Name)) > 0 {
+	isDegraded := selection.ServiceStatus(sel, health, overridden) == selection.ServiceDegraded
+	lacksEndpoints := health.Up+health.ExpectedDown != health.Total() || overridden > 0
+	if isDegraded || lacksEndpoints || sel.AwaitsFailback() || svc.Disabled || sel.HasPanicMode() || len(v.State.Health().Trials(svc.Name)) > 0 {
 		return true
 	}
 	for i := range svc.Endpoints {

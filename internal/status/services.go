@@ -85,7 +85,11 @@ type ServiceView struct {
 
 // Severity orders services by their status: the worst has the lowest number.
 func (s *ServiceView) Severity() int {
-	return slices.Index([]selection.ServiceState{selection.ServiceDown, selection.ServicePanic, selection.ServiceEmpty, selection.ServiceDegraded, selection.ServiceWarmup, selection.ServiceDisabled, selection.ServiceUp}, s.Status)
+	worstFirst := []selection.ServiceState{
+		selection.ServiceDown, selection.ServicePanic, selection.ServiceEmpty, selection.ServiceDegraded,
+		selection.ServiceWarmup, selection.ServiceDisabled, selection.ServiceUp,
+	}
+	return slices.Index(worstFirst, s.Status)
 }
 
 // ServiceDetail is a service with its endpoints.

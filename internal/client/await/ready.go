@@ -183,7 +183,9 @@ func readyStep(
 			continue
 		}
 		text := "in rota's answer; " + map[status.PublishedState]string{
-			status.PublishedPending: "not yet in the DNS", status.PublishedHeld: "held back by a safety limit, not in the DNS", status.PublishedUnread: "rota has not yet read the DNS",
+			status.PublishedPending: "not yet in the DNS",
+			status.PublishedHeld:    "held back by a safety limit, not in the DNS",
+			status.PublishedUnread:  "rota has not yet read the DNS",
 			status.PublishedLeaving: "about to be removed from the DNS",
 		}[p.State] + " of publisher " + p.Publisher
 		if plan != nil {
