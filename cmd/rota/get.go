@@ -101,7 +101,7 @@ func newResourceCommand(ui *console, g *globals, r resource) *cobra.Command {
 		switch {
 		case held:
 			what = heldChanges()
-			q.Set("state", "held")
+			q.Set("state", string(api.RecordHeld))
 		case r.limit:
 			q.Set("limit", fmt.Sprint(limit))
 		}
@@ -321,7 +321,7 @@ func resources() []resource {
 				if z.Serial != 0 {
 					serial = fmt.Sprint(z.Serial)
 				}
-				return []string{z.Zone, z.Publisher, status.ZoneState(z.State).Emphasized(), fmt.Sprint(z.Services), view.Age(z.Written, now), serial, strings.Join(z.Servers, " "), z.Error}
+				return []string{z.Zone, z.Publisher, z.State.Emphasized(), fmt.Sprint(z.Services), view.Age(z.Written, now), serial, strings.Join(z.Servers, " "), z.Error}
 			}, func(z status.ZoneView) string { return z.Zone }).narrowed("ERROR", "SERVICES", "WRITTEN"),
 		incidents(),
 		availability(),
@@ -514,7 +514,7 @@ func vantageRow(v status.VantageView, now time.Time) []string {
 		return fmt.Sprint(n)
 	}
 	return []string{
-		v.Vantage, v.Site, humanize.Emphasized(v.State), v.Kind, view.Age(v.Report, now), count(v.Checks), against, reason,
+		v.Vantage, v.Site, string(v.State), v.Kind, view.Age(v.Report, now), count(v.Checks), against, reason,
 		count(v.Up), count(v.Down), count(v.Draining), count(v.Unknown), count(v.Failing), seq, clock, size, strings.Join(refused, ", "), v.LastRefusal, v.From,
 	}
 }

@@ -74,7 +74,7 @@ func recordTable(items []api.RecordView, now time.Time) *view.Table {
 		if r.State != api.RecordInStep {
 			want = cmp.Or(humanize.Few(r.Want, " "), "nothing")
 		}
-		t.Add(r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), humanize.Emphasized(r.State), fmt.Sprint(r.TTL),
+		t.Add(r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), r.State.Emphasized(), fmt.Sprint(r.TTL),
 			cmp.Or(humanize.Few(r.Data, " "), "nothing"), view.Age(r.Written, now), want, r.Why)
 	}
 	return t

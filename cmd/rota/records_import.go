@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
@@ -69,7 +70,7 @@ func (q *instructionOptions) importZone(ctx context.Context, zone string, chosen
 		return err
 	}
 	ids, originals := client.Replaceable(p)
-	changesZone := client.HasReason(p, "conflict", "not-owned", "released") || p.Offer != "" || len(ids) > 0
+	changesZone := client.HasReason(p, provider.CodeConflict, provider.CodeNotOwned, provider.CodeReleased) || p.Offer != "" || len(ids) > 0
 	hasOtherPurpose := changesZone || from != "" || len(p.Replacements) > 0
 	names, err := q.namesToImport(ctx, cl, p, chosen, hasOtherPurpose)
 	if err != nil {
@@ -80,7 +81,7 @@ func (q *instructionOptions) importZone(ctx context.Context, zone string, chosen
 		return exitcode.With(exitcode.Held, errors.New("nothing was changed: rota cannot replace these records yet, for the reasons above"))
 	case nothing:
 		return q.ui.println("There is nothing to take over.")
-	case client.HasReason(p, "conflict") && from == "" && p.Offer == "":
+	case client.HasReason(p, provider.CodeConflict) && from == "" && p.Offer == "":
 		return exitcode.With(exitcode.Held, errors.New("another installation owns the zone: to take it over, name this owner with --from"))
 	}
 	if len(ids) > 0 && !q.dryRun {
@@ -181,7 +182,7 @@ func (q *instructionOptions) showZonePlan(p api.Plan) error {
 			fmt.Fprintf(b, "The zone is owned by %q.\n", p.Owner)
 		}
 		for _, r := range p.Reasons {
-			if r.Code != "released" && !r.IsAboutNewName() { // view.WritePlans shows these reasons
+			if r.Code != provider.CodeReleased && !r.IsAboutNewName() { // view.WritePlans shows these reasons
 				fmt.Fprintf(b, "%s: %s\n", r.Code, r.Text)
 			}
 		}

@@ -43,7 +43,7 @@ func allowedOfPlans(l auth.NameLimit, plans []Plan) (out []Plan) {
 		}
 		for i, r := range part.Reasons {
 			if r.Name == "" { // texts about the zone may have any name
-				part.Reasons[i].Text = r.Code
+				part.Reasons[i].Text = string(r.Code)
 			}
 		}
 		if p.Error != "" {

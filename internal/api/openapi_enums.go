@@ -13,7 +13,8 @@ type enum interface {
 }
 
 // describeEnums gives each field of such a type the values and the description of its type. huma would ask the types
-// only if their packages imported it. The tag `except` names a value that a field never has.
+// only if their packages imported it. The tag `except` names a value that a field never has. A field with
+// `words:"open"` gets no list, so that generated clients accept any value.
 func describeEnums(schemas huma.Registry) {
 	for name, schema := range schemas.Map() {
 		described := schemas.TypeFromRef(schemaPrefix + name)
@@ -23,7 +24,8 @@ func describeEnums(schemas huma.Registry) {
 		for _, field := range reflect.VisibleFields(described) {
 			key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			words, isEnum := reflect.Zero(field.Type).Interface().(enum)
-			if property := schema.Properties[key]; isEnum && property != nil && property.Enum == nil {
+			isClosed := isEnum && field.Tag.Get("words") != "open"
+			if property := schema.Properties[key]; isClosed && property != nil && property.Enum == nil {
 				addEnum(property, words, field.Tag.Get("except"))
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
@@ -43,17 +44,17 @@ type Replacement struct {
 
 // The codes of the reasons for names that are no services yet, because a publisher holds them back.
 const (
-	CodeNameInUse      = string(publish.WaitForeign) // an import can hand the name over
-	CodeNameUnreadable = string(publish.WaitUnreadable)
-	CodeNameUnproxied  = string(publish.WaitProxy)
+	CodeNameInUse      = provider.Code(publish.WaitForeign) // an import can hand the name over
+	CodeNameUnreadable = provider.Code(publish.WaitUnreadable)
+	CodeNameUnproxied  = provider.Code(publish.WaitProxy)
 )
 
 // PlanReason says why a zone, or a name in it, is not correct or will not become correct.
 type PlanReason struct {
-	Code      string    `json:"code" doc:"For machines, stable: held, frozen, dry-run, released, conflict, unreachable and so on."`
-	Name      rota.Name `json:"name,omitempty" doc:"When it concerns one name only."`
-	Text      string    `json:"text"`
-	Transient bool      `json:"transient" doc:"It may pass by itself."`
+	Code      provider.Code `json:"code" doc:"For machines, stable: held, frozen, dry-run, released, conflict, unreachable and so on."`
+	Name      rota.Name     `json:"name,omitempty" doc:"When it concerns one name only."`
+	Text      string        `json:"text"`
+	Transient bool          `json:"transient" doc:"It may pass by itself."`
 }
 
 // IsAboutNewName reports whether the reason is about a name that is no service yet.
@@ -163,6 +164,14 @@ const (
 	// RecordDrift means that rota wrote what it wants, and somebody has changed the record since.
 	RecordDrift RecordState = "drift"
 )
+
+// Emphasized returns the state for a table, in capitals if it needs a person's attention.
+func (s RecordState) Emphasized() string {
+	if s == RecordHeld || s == RecordDrift {
+		return strings.ToUpper(string(s))
+	}
+	return string(s)
+}
 
 // RecordView is an RRset that rota maintains in a DNS, as it is there.
 type RecordView struct {

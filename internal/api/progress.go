@@ -479,9 +479,9 @@ func (r dnsReading) obstacle(name rota.Name, limit auth.NameLimit) progress.Step
 			continue
 		}
 		if reason.Name == "" && limit != nil { // texts about the zone may have any name
-			reason.Text = reason.Code
+			reason.Text = string(reason.Code)
 		}
-		if code := provider.Code(reason.Code); code == provider.CodeDryRun || code == provider.CodeReleased {
+		if reason.Code == provider.CodeDryRun || reason.Code == provider.CodeReleased {
 			return progress.Failure("publisher %s writes nothing to this zone: %s", r.publisher, reason.Text)
 		}
 		step.Text += "; " + reason.Text

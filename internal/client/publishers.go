@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -72,7 +73,7 @@ func (c *Client) Settle(ctx context.Context, q url.Values, wait time.Duration) (
 // underWay reports whether a publisher has work left that no person prevents.
 func underWay(p api.Plan) bool {
 	if len(p.Changes) > 0 {
-		return !HasReason(p, "frozen", "dry-run")
+		return !HasReason(p, provider.CodeFrozen, provider.CodeDryRun)
 	}
 	return p.Error != ""
 }
@@ -98,7 +99,7 @@ func (c *Client) PlanOf(ctx context.Context, publisher, zone string) (api.Plan, 
 }
 
 // HasReason reports whether one of a plan's reasons has one of the codes.
-func HasReason(p api.Plan, codes ...string) bool {
+func HasReason(p api.Plan, codes ...provider.Code) bool {
 	return slices.ContainsFunc(p.Reasons, func(r api.PlanReason) bool { return slices.Contains(codes, r.Code) })
 }
 

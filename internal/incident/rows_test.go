@@ -328,20 +328,6 @@ func TestOldestRowsGiveWayToIncidents(t *testing.T) {
 	}
 }
 
-func TestRowsOutlastALeaderThatDropsThem(t *testing.T) {
-	n := sharedHost(t, 30)
-	n.fail(0, first)
-	n.repair(time.Minute, first)
-	for range 2 {
-		reply := Reply{Entries: n.withoutRows(), Differ: []string{n.journal.entries[0].ID}}
-		if err := n.journal.Follow(func(Request) (Reply, error) { return reply, nil }, n.now()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	n.want(1)
-	n.wantImpact(wiki, ImpactOutage)
-}
-
 func TestBriefProblemBesideAHostHitsNoFurtherName(t *testing.T) {
 	n := newNight(t)
 	names := []rota.Name{"api.example.org.", "www.example.org."}

@@ -304,7 +304,7 @@ func (pb *publishing) plan(ctx context.Context, publisher string) ([]api.Plan, e
 			}
 			var failing []string
 			for _, r := range z.Reasons {
-				view.Reasons = append(view.Reasons, api.PlanReason{Code: string(r.Code), Name: r.Name, Text: r.Error(), Transient: r.Transient})
+				view.Reasons = append(view.Reasons, api.PlanReason{Code: r.Code, Name: r.Name, Text: r.Error(), Transient: r.Transient})
 				if reasonState(r) == status.ZoneFailing {
 					failing = append(failing, r.Error())
 				}

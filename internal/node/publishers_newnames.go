@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/discover"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -69,7 +70,7 @@ func withWaitingNames(plans []api.Plan, p *publish.Publisher) []api.Plan {
 				Publisher: p.Name(), Zone: wait.Zone, Changes: []rota.Change{}, Unchanged: []rota.RRset{}, Held: []rota.HeldChange{},
 			})
 		}
-		plans[i].Reasons = append(plans[i].Reasons, api.PlanReason{Code: string(wait.Cause), Name: wait.Name, Text: wait.Text})
+		plans[i].Reasons = append(plans[i].Reasons, api.PlanReason{Code: provider.Code(wait.Cause), Name: wait.Name, Text: wait.Text})
 	}
 	return plans
 }

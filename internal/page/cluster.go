@@ -197,7 +197,7 @@ func (p *cluster) addZones(list []status.PublisherStatus, readsDNS func(publishe
 }
 
 func (p *cluster) addStandby(row zoneRow) {
-	row.Look, row.Text = lookUnknown.as("standby"), "Only the leader writes."
+	row.Look, row.Text = lookUnknown.as(string(status.ZoneStandby)), "Only the leader writes."
 	p.Zones, p.Standby = append(p.Zones, row), true
 }
 

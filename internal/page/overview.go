@@ -334,7 +334,7 @@ func (f filter) matches(st *state.State, svc *rota.Service, x *status.ServiceVie
 // clients get. A row that is not green is bad, even if its word is "up".
 func healthOf(x *status.ServiceView) []string {
 	word := healthOfClients[x.Served.Gets]
-	if x.Label() == healthDisabled {
+	if x.Label() == string(selection.ServiceDisabled) {
 		word = healthDisabled
 	}
 	out := []string{word}

@@ -18,7 +18,7 @@ type Override struct {
 	Expires  time.Time  `json:"expires"`
 	Match    string     `json:"match,omitempty"` // the pattern by which it was set together with others
 
-	Kind OverrideKind `json:"-"` // set it only with SetKind, because it is stored in other fields
+	Kind OverrideKind `json:"-"` // stored in other fields, so an override that is sent or stored needs SetKind
 
 	EndsWithServer bool   `json:"ends_with_server,omitempty" doc:"The order names no duration, so it ends 24 hours after its server has gone."`
 	Host           string `json:"host,omitempty" doc:"With ends_with_server: the registered host that had the address."`

@@ -46,7 +46,7 @@ type Explained struct {
 type PublisherAnswer struct {
 	Publisher string    `json:"publisher"`
 	Zone      string    `json:"zone,omitempty"`
-	State     ZoneState `json:"state"`
+	State     ZoneState `json:"state" words:"open"`
 	Place     string    `json:"place,omitempty" doc:"With policy.place: the place whose answer this DNS gives to all clients."`
 	Records   []string  `json:"records" nullable:"false"`
 	Unknown   string    `json:"unknown,omitempty" enum:"untouched,unread" doc:"Why records is empty although the DNS may have some. untouched: the publisher neither writes nor reads this type now; unread: this node has not read the zone."`

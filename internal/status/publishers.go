@@ -63,10 +63,13 @@ type ZoneView struct {
 	Services  int       `json:"services"`
 	Serial    uint32    `json:"serial,omitempty" doc:"Of a zone rota answers for."`
 	Servers   []string  `json:"servers,omitempty" doc:"Where rota answers for it."`
-	State     string    `json:"state"` // "serving" for rota's own name server, or else a ZoneState
+	State     ZoneState `json:"state" words:"open"`
 	Written   time.Time `json:"written,omitzero"`
 	Error     string    `json:"error,omitempty"`
 }
+
+// zoneServing is the state of a zone of rota's own name server. No published zone has it, so ZoneState.Enum lacks it.
+const zoneServing ZoneState = "serving"
 
 // Zones returns the zones of rota's own name server and of each publisher.
 func (v *View) Zones() []ZoneView {
@@ -85,14 +88,14 @@ func (v *View) Zones() []ZoneView {
 	if ns != nil {
 		for _, z := range ns.Zones {
 			out = append(out, ZoneView{
-				Zone: z.Short(), Publisher: rota.Embedded, Services: own[z], Serial: st.ZoneSerial(z), Servers: ns.Addresses, State: "serving",
+				Zone: z.Short(), Publisher: rota.Embedded, Services: own[z], Serial: st.ZoneSerial(z), Servers: ns.Addresses, State: zoneServing,
 			})
 		}
 	}
 	for _, p := range pubs {
 		for i, z := range p.Zones {
 			out = append(out, ZoneView{
-				Zone: shortName(z.Zone), Publisher: p.Publisher, Services: published[&p.Zones[i]], State: string(z.State), Written: z.Written,
+				Zone: shortName(z.Zone), Publisher: p.Publisher, Services: published[&p.Zones[i]], State: z.State, Written: z.Written,
 				Error: text.Clean(z.Error),
 			})
 		}

@@ -4,8 +4,10 @@ import "strings"
 
 //go:generate go run ../../tools/enum/main.go
 
-// ZoneState says whether a publisher's zone has the records that rota wants, and if not, why. A new state also needs
-// its place in blockedOrder.
+// ZoneState says whether a publisher's zone has the records that rota wants, and if not, why.
+//
+// Some states repeat a provider.Code, which plans and isIntended in package publish use. They are also the label
+// `reason` of the metric rota_publish_stopped, which config/alerts.yaml and docs/reference/metrics.md name.
 //
 //rota:enum
 type ZoneState string

@@ -16,7 +16,7 @@ import (
 // ServiceView is the current state of a service.
 type ServiceView struct {
 	Service   string                 `json:"service" doc:"Domain name, without the trailing dot."`
-	Status    selection.ServiceState `json:"status" doc:"What is answered in panic, also of a service that is down, say mode_a and mode_aaaa: rota status writes it as PANIC (keep) and DOWN, PANIC (keep)."`
+	Status    selection.ServiceState `json:"status" doc:"The health of the service. mode_a and mode_aaaa say what is answered in a panic."`
 	Level     problem.Level          `json:"level,omitempty" enum:"outage,warning,unknown,note,ok" doc:"The worst level of the problems that affect it. With a check on trial, or without a publisher, it is at least warning."`
 	Endpoints int                    `json:"endpoints"`
 	Up        int                    `json:"up"`

@@ -26,7 +26,7 @@ func (s *ServiceView) Label() string {
 	if s.Served.Gets == problem.GetsStandby && s.Served.IsLastResort() {
 		return problem.LabelLastResort
 	}
-	return cmp.Or(s.Served.Gets.Label(), string(s.Status)) // an older node sends only the status
+	return cmp.Or(s.Served.Gets.Label(), string(s.Status)) // a newer node may have another value of Gets
 }
 
 // CountLabels counts services by their words for people, such as "4 up, 2 failed over".

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -68,7 +69,9 @@ func Removal(ctx context.Context, cl *client.Client, found []status.RemovedServi
 		}
 		plans, err = cl.Plans(ctx, url.Values{"publisher": {late}})
 		plans = slices.DeleteFunc(plans, func(p api.Plan) bool { return !concerns(p, found) })
-		stopped := slices.ContainsFunc(plans, func(p api.Plan) bool { return client.HasReason(p, "frozen", "dry-run", "released") })
+		stopped := slices.ContainsFunc(plans, func(p api.Plan) bool {
+			return client.HasReason(p, provider.CodeFrozen, provider.CodeDryRun, provider.CodeReleased)
+		})
 		if err != nil || stopped || time.Now().Add(next).After(end) {
 			return late, plans, err
 		}

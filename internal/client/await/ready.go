@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -178,7 +179,7 @@ func readyStep(
 		switch {
 		case plan != nil && planHas(plan, e):
 			continue
-		case plan != nil && client.HasReason(*plan, "dry-run", "released"):
+		case plan != nil && client.HasReason(*plan, provider.CodeDryRun, provider.CodeReleased):
 			idle += fmt.Sprintf("; publisher %s writes nothing to this zone, see `rota plan`", p.Publisher)
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -23,7 +24,7 @@ func PlanCode(plans []api.Plan, detailed bool) error {
 			failed = append(failed, withPlace(p, p.Error))
 		}
 		changes += len(p.Changes)
-		if !client.HasReason(p, "released") { // rota will never write these
+		if !client.HasReason(p, provider.CodeReleased) { // rota will never write these
 			held += len(p.Held)
 		}
 	}
@@ -108,8 +109,8 @@ func WritePlans(b *strings.Builder, plans []api.Plan, screen Screen) {
 	}
 	for _, p := range plans {
 		for _, r := range p.Reasons {
-			if slices.Contains([]string{"frozen", "dry-run", "released", "conflict"}, r.Code) {
-				text += "\n" + planPlace(p) + ": " + strings.ToUpper(r.Code) + ", so rota writes nothing: " + strings.TrimPrefix(r.Text, zonePrefix(p))
+			if slices.Contains(stopsAllWrites, r.Code) {
+				text += "\n" + planPlace(p) + ": " + strings.ToUpper(string(r.Code)) + ", so rota writes nothing: " + strings.TrimPrefix(r.Text, zonePrefix(p))
 			}
 		}
 	}
@@ -139,7 +140,7 @@ func Outcome(plans []api.Plan) (fine string, err error) {
 	var open, held []string
 	for _, p := range plans {
 		where := planPlace(p)
-		person := slices.IndexFunc(p.Reasons, func(r api.PlanReason) bool { return r.Code == "frozen" || r.Code == "dry-run" })
+		person := slices.IndexFunc(p.Reasons, func(r api.PlanReason) bool { return r.Code == provider.CodeFrozen || r.Code == provider.CodeDryRun })
 		switch {
 		case person >= 0 && len(p.Changes) > 0:
 			held = append(held, withPlace(p, p.Reasons[person].Text))
@@ -147,7 +148,7 @@ func Outcome(plans []api.Plan) (fine string, err error) {
 			open = append(open, withPlace(p, p.Error))
 		case len(p.Changes) > 0:
 			open = append(open, fmt.Sprintf("%s: %s not written yet", where, humanize.Count(len(p.Changes), "change")))
-		case client.HasReason(p, "released"):
+		case client.HasReason(p, provider.CodeReleased):
 			fine += where + ": released, so rota writes nothing there\n"
 		case len(p.Held) > 0:
 			held = append(held, fmt.Sprintf("%s: %s held back: %s", where, humanize.Count(len(p.Held), "change"), p.Held[0].Why))
@@ -163,3 +164,5 @@ func Outcome(plans []api.Plan) (fine string, err error) {
 	}
 	return fine, nil
 }
+
+var stopsAllWrites = []provider.Code{provider.CodeFrozen, provider.CodeDryRun, provider.CodeReleased, provider.CodeConflict}

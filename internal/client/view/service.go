@@ -88,7 +88,7 @@ func trialText(s *status.ServiceView) string {
 
 // ServiceStatusText writes the status of a service, and during a panic the mode that selects the answer.
 func ServiceStatusText(s status.ServiceView) string {
-	text := humanize.Emphasized(s.Status)
+	text := s.Status.Emphasized()
 	switch {
 	case len(s.Replaced) > 0:
 		return text + " (old addresses, unchecked)"

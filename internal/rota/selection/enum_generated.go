@@ -15,7 +15,7 @@ func (ServiceState) Enum() (values, meanings []string) {
 	}
 	meanings = []string{
 		"`up` means that all endpoints that should be up are up.",
-		"`degraded` means that only some endpoints are up, or that a person has overridden some.",
+		"`degraded` means that only some endpoints are up, that a person has overridden some, or that more endpoints are up than expect_up allows.",
 		"`down` means that no endpoint is up, or that a freeze or a strict failback leaves clients no address that works.",
 		"`panic` means that too few endpoints are up, so their health is not believed.",
 		"`warmup` means that rota waits for the first verdicts.",

@@ -1,5 +1,7 @@
 package selection
 
+import "strings"
+
 //go:generate go run ../../../tools/enum/main.go
 
 // ServiceState sums up the health of a service in one word.
@@ -11,7 +13,8 @@ const (
 	// ServiceUp means that all endpoints that should be up are up.
 	ServiceUp ServiceState = "up"
 
-	// ServiceDegraded means that only some endpoints are up, or that a person has overridden some.
+	// ServiceDegraded means that only some endpoints are up, that a person has overridden some, or that more endpoints
+	// are up than expect_up allows.
 	ServiceDegraded ServiceState = "degraded"
 
 	// ServiceDown means that no endpoint is up, or that a freeze or a strict failback leaves clients no address that
@@ -30,3 +33,12 @@ const (
 	// ServiceDisabled means that neither verdicts nor time change the answer of the service.
 	ServiceDisabled ServiceState = "disabled"
 )
+
+// Emphasized returns the state for a table, in capitals if the service does not follow its checks or has no server.
+func (s ServiceState) Emphasized() string {
+	switch s {
+	case ServiceDown, ServicePanic, ServiceEmpty, ServiceDisabled:
+		return strings.ToUpper(string(s))
+	}
+	return string(s)
+}

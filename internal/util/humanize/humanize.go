@@ -84,10 +84,9 @@ func Addresses(as []netip.Addr) []string {
 }
 
 // Emphasized writes a bad status in capitals, so that it stands out without colour.
-func Emphasized[Word ~string](word Word) string {
-	s := string(word)
+func Emphasized(s string) string {
 	switch s {
-	case "down", "panic", "drain", "held", "empty", "drift", "draining", "disabled":
+	case "down", "drain", "draining":
 		return strings.ToUpper(s)
 	case "maintenance":
 		return "MAINT"
