@@ -104,7 +104,7 @@ func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverReq
 		return !lacks
 	})
 	if others := len(e.Overrides) > 0; !others || len(lacking) > 0 && !in.Partial {
-		refusal := noStandby(lacking, others)
+		refusal := noStandby(v, lacking, others)
 		if len(lackingNow) > 0 {
 			refusal.Addition = ". The latest checks count here although rota is frozen. If they are wrong, " +
 				"take the main endpoints out with `rota drain --force`"
@@ -115,14 +115,22 @@ func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverReq
 }
 
 // noStandby refuses a failover because of these services. others says that it names more, which could move.
-func noStandby(lacking []rota.Name, others bool) *rota.Refusal {
+func noStandby(v *status.View, lacking []rota.Name, others bool) *rota.Refusal {
 	cause := fmt.Sprintf("no standby is up for all clients of %s, so nothing was changed; a standby has a higher number "+
 		"as priority, or for site:NAME another site. `rota explain %s` shows the endpoints",
 		humanize.Names(rota.ShortNames(lacking), 3), text.ShellWord(lacking[0].Short()))
+	if advice := v.EndStandbyDrainAdvice(v.State.Service(lacking[0])); advice != "" {
+		cause = fmt.Sprintf("the standby of %s is up but drained, so nothing was changed; %s", lacking[0].Short(), advice)
+		if len(lacking) > 1 {
+			cause += ". No standby can take over for " + humanize.Names(rota.ShortNames(lacking[1:]), 3) + " either"
+		}
+	} else if !others {
+		cause += ", and `rota drain` with --force needs no standby"
+	}
 	if others {
 		return &rota.Refusal{Held: true, Cause: cause, Remedy: rota.FailOverPartly}
 	}
-	return &rota.Refusal{Held: true, Cause: cause + ", and `rota drain` with --force needs no standby"}
+	return &rota.Refusal{Held: true, Cause: cause}
 }
 
 // bestPriority returns the endpoints that a failover of whole services drains. It does not ask which ones serve, so a second failover changes nothing.

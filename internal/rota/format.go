@@ -3,7 +3,7 @@ package rota
 // The formats of events. If the two differ, package feature says how their rules differ.
 const (
 	// NewestFormat is the newest format that this version writes and reads.
-	NewestFormat = 13
+	NewestFormat = 14
 
 	// OldestFormat is the oldest format whose rules this version has. Stored data of earlier formats still opens, but
 	// every member of the cluster must know at least this format.

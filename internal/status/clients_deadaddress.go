@@ -213,6 +213,9 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case len(sel.HeldBack()) > 0:
 		k.why, k.advice = heldBackText(sel), v.heldBackAdvice(svc, sel)
 		k.next = "rota explain " + text.ShellWord(svc.Name.Short()) // no command is right without a look at the data
+	case onlyDrainedStandbysAreUp(svc, sel):
+		k.why, k.advice = drainedStandbyText(svc, sel), v.drainedStandbyAdvice(svc)
+		k.next = "rota explain " + text.ShellWord(svc.Name.Short()) // no command is right without a look at the data
 	case sel.OnlyHeldAreUp():
 		k.why, k.advice = "the standby is down, and failback: strict keeps clients from the former main server", strictAdvice(svc)
 		k.next = "rota explain " + text.ShellWord(svc.Name.Short()) // no command is right without a look at the data

@@ -311,6 +311,10 @@ func (t *serviceTrouble) advise(v *View, p *problem.Problem) {
 		p.AddAdvice(v.heldBackAdvice(t.Service, t.sel))
 		return
 	}
+	if onlyDrainedStandbysAreUp(t.Service, t.sel) {
+		p.AddAdvice(v.drainedStandbyAdvice(t.Service))
+		return
+	}
 	if t.dead != nil {
 		p.AddAdvice(t.dead.advice)
 	}
@@ -411,6 +415,8 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 		return sentence(in.answer(t))
 	case len(t.sel.HeldBack()) > 0:
 		return "Because " + heldBackText(t.sel) + ", " + in.answer(t) + "."
+	case onlyDrainedStandbysAreUp(t.Service, t.sel):
+		return "Because " + drainedStandbyText(t.Service, t.sel) + ", " + in.answer(t) + "."
 	case t.sel.OnlyHeldAreUp():
 		return "Only endpoints that wait for a failback are up, so " + in.answer(t) + "."
 	case p != nil && t.up == 0 && len(t.served.Drained) == 0:

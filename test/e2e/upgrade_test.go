@@ -156,12 +156,12 @@ func TestUpgradeOfAnEarlyRelease(t *testing.T) {
 	c.verify()
 }
 
-// A release with the previous format refuses the upgraded data directory. The way back is a backup from before the upgrade.
+// The last release has the previous format, so it refuses the upgraded data directory. The way back is a backup from
+// before the upgrade.
 func TestGoingBackWithABackup(t *testing.T) {
 	testhelp.Full(t)
 	testhelp.Parallel(t)
-	const releaseWithPreviousFormat = "a33e1a64"
-	old := buildReleased(t, releaseWithPreviousFormat)
+	old := buildReleased(t, lastRelease)
 	n := newNode(t, `
 node: {data_dir: "DATA"}
 api: {listen: ""}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
@@ -145,8 +146,23 @@ func describeOverride(action string) sentence {
 		if m.Cause == selection.CauseDrained && m.Serves() && m.Until.IsZero() {
 			text += "; it serves because no other endpoint is up"
 		}
+		if v.isDrainedStandby(m) {
+			text += "; " + DrainedStandbyReason
+		}
 		return text
 	}
+}
+
+// DrainedStandbyReason says, as a clause, why a drained standby is no last resort.
+const DrainedStandbyReason = "with failback: strict, a drained standby gets no clients even if no other endpoint is up, " +
+	"because it may have old data"
+
+// isDrainedStandby reports whether DrainedStandbyReason applies to an endpoint that is up.
+func (v *explainedService) isDrainedStandby(m selection.Candidate) bool {
+	if m.Cause != selection.CauseDrained || !feature.DrainedStandbysStayOut.In(v.state.Format()) {
+		return false
+	}
+	return slices.Contains(v.selection.DrainedStandbys(v.Policy), m.Address)
 }
 
 // stepNotes has what an explanation says about a step, beside the endpoints that it dropped.

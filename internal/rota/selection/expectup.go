@@ -20,15 +20,18 @@ func (f *family) dropUnexpected() {
 			up = append(up, m)
 		}
 	}
-	slices.SortStableFunc(up, func(a, b *Candidate) int {
-		return cmp.Or(cmp.Compare(f.expectedRank(a), f.expectedRank(b)), cmp.Compare(a.Priority, b.Priority))
-	})
+	slices.SortStableFunc(up, f.compareExpected)
 	for _, m := range up[expected:] {
 		m.drop(StepEligible, CauseUnexpected)
 	}
 }
 
-// expectedRank orders the candidates for dropUnexpected. The candidates with the lowest rank stay in the answer.
+// compareExpected orders candidates of which more work than expect_up allows. The first candidates stay in the answer.
+func (f *family) compareExpected(a, b *Candidate) int {
+	return cmp.Or(cmp.Compare(f.expectedRank(a), f.expectedRank(b)), cmp.Compare(a.Priority, b.Priority))
+}
+
+// expectedRank is the first criterion of compareExpected. A lower rank is better.
 func (f *family) expectedRank(m *Candidate) int {
 	const forcedUp, reported, serving, other, held = 0, 1, 2, 3, 4
 	switch {

@@ -18,7 +18,7 @@ func (p *FamilyPick) bars(m *Candidate, policy rota.Policy) bool {
 	return policy.Failback.IsStrict() && m.Priority < p.FailedOverTo
 }
 
-// isBarred reports whether a strict hold bars candidate i, or the candidate is held back as a second primary.
+// isBarred reports whether a strict hold bars candidate i, or the candidate is a second primary or a drained standby.
 func (f *family) isBarred(i int) bool { return f.endpoints[i].Override == barredOverride }
 
 // allBarred reports whether a strict hold bars every endpoint of the family.

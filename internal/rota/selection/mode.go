@@ -54,6 +54,8 @@ type plan struct {
 	recovering    bool                  // Enough endpoints are up again, but the panic waits for the other endpoints.
 	standbyFailed bool                  // The standby has failed after `rota failover`, and the drained main site works.
 	beforeTrouble func(*Candidate) bool // If it is set, this function defines the last good answer.
+
+	othersMayBeReplicas bool // With expect_up, a last resort works, so the endpoints that are down must not join it.
 }
 
 // chooseMode decides between a normal answer and a panic. For a normal answer, it also chooses the priority.

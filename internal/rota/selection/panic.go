@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // keepLastGoodAnswer prepares a panic with the last good answer. If that answer would be empty, all endpoints serve.
@@ -25,17 +26,30 @@ func (f *family) readmitLastResort() {
 	if f.count.up > 0 {
 		return
 	}
-	for i := range f.candidates {
-		m := &f.candidates[i]
-		isDraining := m.Cause == CauseAnnounced && !f.hold.bars(m)
-		if !isDraining && !f.isDrainedAndUp(i) {
-			continue
-		}
-		m.Step = StepKept
+	lastResorts := f.lastResorts()
+	if f.policy.ExpectUp > 0 && feature.LastResortKeepsExpectUp.In(f.Format) {
+		slices.SortStableFunc(lastResorts, func(a, b int) int { return f.compareExpected(&f.candidates[a], &f.candidates[b]) })
+		lastResorts = lastResorts[:min(len(lastResorts), f.policy.ExpectUp)]
+		f.plan.othersMayBeReplicas = len(lastResorts) > 0
+	}
+	for _, i := range lastResorts {
+		f.candidates[i].Step = StepKept
 		if f.endpoints[i].Override.IsFailover() {
 			f.plan.standbyFailed = true
 		}
 	}
+}
+
+// lastResorts returns the positions of the drained and draining candidates that work, and that nothing bars.
+func (f *family) lastResorts() (positions []int) {
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		isDraining := m.Cause == CauseAnnounced && !f.hold.bars(m)
+		if isDraining || f.isDrainedAndUp(i) {
+			positions = append(positions, i)
+		}
+	}
+	return positions
 }
 
 // isLastGood reports whether a candidate belongs to the last good answer.
@@ -48,7 +62,7 @@ func (f *family) isLastGood(m *Candidate) bool {
 
 // isFailureCredible reports whether rota believes that a candidate has failed, although a panic distrusts the checks.
 func (f *family) isFailureCredible(m *Candidate) bool {
-	if f.plan.standbyFailed || f.facts.fullShift.failedWithoutClients(m) {
+	if f.plan.standbyFailed || f.plan.othersMayBeReplicas || f.facts.fullShift.failedWithoutClients(m) {
 		return true
 	}
 	// SiteLost and checkWorks both mean that other endpoints pass the check. If count.up is 0, those endpoints are

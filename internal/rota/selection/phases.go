@@ -99,6 +99,7 @@ func (c *chooser) findHolds() {
 	c.v6.findHold(rota.TypeAAAA)
 	if c.service.Policy.Failback.IsStrict() {
 		c.applyStrictHold()
+		c.barDrainedStandbys()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // hasNoAnswerYet reports whether the family has no endpoints, or still waits for their first verdicts.
@@ -21,8 +22,9 @@ func (f *family) awaitFirstVerdicts() bool {
 		// Publishers write nothing during a warm-up, so the barred addresses would stay in the DNS that they update.
 		return false
 	}
-	if f.policy.ExpectUp > 0 && f.count.up >= f.policy.ExpectUp {
-		return false // The remaining endpoints are expected to be down.
+	expectedAreUp := f.policy.ExpectUp > 0 && f.count.up >= f.policy.ExpectUp
+	if expectedAreUp && !feature.WarmUpAwaitsAll.In(f.Format) {
+		return false
 	}
 	hasVerdict := f.count.anyUpOrDown() || f.count.draining > 0
 	if !hasVerdict {
