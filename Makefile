@@ -141,7 +141,7 @@ image: ## a container image for amd64, arm64 and arm in dist/, without a contain
 release: ## all files of a release in dist/VERSION, and an APT repository: VERSION=v1.2.3 is a tag of this commit, SIGN_KEY=KEY a key of gpg
 	SIGN_KEY='$(SIGN_KEY)' ./scripts/release '$(VERSION)'
 
-install: ## put what `make build` built below DESTDIR and PREFIX=/usr: binary, systemd unit, documents
+install: ## put what `make build` built below DESTDIR and PREFIX=/usr: binary, systemd unit, checks, documents
 	@test -x '$(BINARY)' || { echo 'there is no $(BINARY): run make build first' >&2; exit 1; }
 	install -D -m 0755 -t '$(DESTDIR)$(PREFIX)/bin' '$(BINARY)'
 	install -d '$(DESTDIR)$(PREFIX)/lib/systemd/system'
@@ -149,6 +149,7 @@ install: ## put what `make build` built below DESTDIR and PREFIX=/usr: binary, s
 		sed 's|/usr/bin/rota |$(PREFIX)/bin/rota |; s|:/usr/share/|:$(PREFIX)/share/|' config/$$unit >'$(DESTDIR)$(PREFIX)/lib/systemd/system/'$$unit; \
 		chmod 0644 '$(DESTDIR)$(PREFIX)/lib/systemd/system/'$$unit; \
 	done
+	install -D -m 0755 -t '$(DESTDIR)$(PREFIX)/share/rota/checks' deploy/checks/*
 	./scripts/documents '$(DESTDIR)$(PREFIX)/share/doc/rota'
 
 clean: ## remove what was built

@@ -19,6 +19,9 @@ install_database() {
 		su - postgres -c "umask 077; echo '*:*:*:replicator:secret' >.pgpass"
 }
 
+# install_check puts the check where the packages install it.
+install_check() { install -D -m 0755 -t /usr/share/rota/checks /mnt/postgresql; }
+
 start_primary() {
 	systemctl start "$database" &&
 		sql "CREATE TABLE rows (n int PRIMARY KEY); CREATE ROLE replicator LOGIN REPLICATION PASSWORD 'secret'"

@@ -21,6 +21,13 @@ const (
 
 var nodesAgree = step{at: "the nodes agree", command: "rota cluster verify", shown: []string{"…", "no problems found"}}
 
+// The whole name of the file must reach the operator.
+var oldPrimaryIsStale = step{
+	at:      "the old primary is stale",
+	command: "rota explain db.example.org",
+	shown:   []string{"…", "…a stale primary: …/var/lib/rota/postgresql-seen-" + stoDatabase + "…", "…"},
+}
+
 // A client that writes through a resolver never returns to the old primary, if the operator follows the guide.
 // The machine ams routes between the sites, and runs BIND, Unbound and the client.
 func TestPostgreSQLAtTwoSites(t *testing.T) {
@@ -36,6 +43,13 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 			follow("check-which-server-is-the-primary")
 			follow(dns)
 			follow("start-both-nodes")
+			for _, node := range []*session{fra, sto} {
+				node.do(t, step{
+					at:      "the unit lets the check write its files",
+					command: "cat /var/lib/rota/postgresql-seen-*",
+					shown:   []string{"… primary 1 …", "… replica 1 …"},
+				})
+			}
 			ams.must(t, "the client", "touch /run/acknowledged; write_rows >/run/client.log 2>&1 & disown")
 			ams.must(t, "rows at the primary", "await_rows 10 "+fraDatabase)
 
@@ -59,12 +73,15 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 
 			ams.must(t, "the link returns", "ip rule del priority 2")
 			fra.do(t, nodesAgree)
+			sto.do(t, oldPrimaryIsStale)
 			ams.must(t, "rows until no node decides alone", "await_rows 250 "+stoDatabase)
 			sto.must(t, "a restart of the new primary", `systemctl stop "$database" && sleep 15 && systemctl start "$database"`)
 			ams.must(t, "rows after that restart", "await_rows 30 "+stoDatabase)
 
 			if dns == withOwnNameServer {
 				startAlone(t, m)
+			} else {
+				moveBackTooEarly(t, m)
 			}
 
 			sinceReturn := acknowledged(t, ams)[beforeReturn:]
@@ -107,6 +124,31 @@ func rebuild(t *testing.T, server *session) string {
 	return server.output(t, strings.Join(commands, "; "))
 }
 
+// moveBackTooEarly pastes the way back although fra was never rebuilt, and then repairs that as the guide says.
+func moveBackTooEarly(t *testing.T, m machines) {
+	t.Helper()
+	ams, fra, sto := m["ams"], m["fra"], m["sto"]
+	var printed string
+	for line := range strings.SplitSeq(blocksOf(t, postgreSQLGuide+"#move-back-to-the-main-site")[0].text, "\n") {
+		if prompt := machinePrompt.FindStringSubmatch(line); prompt != nil {
+			out, _ := m[prompt[1]].run(t, prompt[2])
+			printed += out + "\n"
+		}
+	}
+	if !strings.Contains(printed, "recovery is not in progress") || !strings.HasSuffix(strings.TrimSpace(printed), stoDatabase) {
+		t.Fatalf("the promotion must fail, and the name must stay on sto, but the commands have printed:\n%s", printed)
+	}
+	if out, status := fra.run(t, "rota failback db.example.org"); status == "0" {
+		t.Fatalf("rota accepts a failback to the stale primary: %s", out)
+	}
+
+	fra.must(t, "the stale primary stops", `systemctl stop "$database"`)
+	sto.must(t, "the standby starts", `systemctl start "$database"`)
+	sto.do(t, step{at: "it starts as a replica", command: "sql 'SELECT pg_is_in_recovery()'", shown: []string{"t"}})
+	m.follow(t, postgreSQLGuide+"#when-the-main-site-is-lost")
+	ams.must(t, "rows after the repair", "await_rows 10 "+stoDatabase)
+}
+
 // startAlone restarts the node of the new primary while the main site is down again, and then brings that site back.
 func startAlone(t *testing.T, m machines) {
 	t.Helper()
@@ -128,10 +170,10 @@ func bootDatabases(t *testing.T) machines {
 	peers.Program(t, "pg_createcluster", "postgresql")
 	peers.Program(t, "unbound", "unbound")
 	dir := t.TempDir()
-	runInRoot(t, "cp", "-t", dir, "test/docs/postgresql.sh")
+	runInRoot(t, "cp", "-t", dir, "test/docs/postgresql.sh", postgreSQLCheck)
 	m := bootMachinesWith(t, dir, "", "fra", "sto")
 	for _, machine := range m {
-		machine.must(t, "the functions", ". /mnt/postgresql.sh && use_resolver")
+		machine.must(t, "the functions", ". /mnt/postgresql.sh && use_resolver && install_check")
 	}
 	m["ams"].must(t, "the resolver", "systemctl stop rota && start_resolver")
 	m["fra"].must(t, "the primary", "install_database "+fraDatabase+" && start_primary")

@@ -3,7 +3,7 @@
 [[ -e /run/test-boot ]] || { echo 'run scripts/installed: this script deletes files of the system' >&2; exit 2; }
 
 # Nothing is installed here, and so no trigger of another package runs.
-rm -rf /etc/rota /var/{lib,log}/{,private/}rota /usr/bin/rota /usr/share/doc/rota /var/lib/systemd/deb-systemd-helper-*
+rm -rf /etc/rota /var/{lib,log}/{,private/}rota /usr/bin/rota /usr/share/{,doc/}rota /var/lib/systemd/deb-systemd-helper-*
 mount -t tmpfs -o mode=755 none /var/lib/dpkg
 touch /var/lib/dpkg/status
 
@@ -59,3 +59,8 @@ web_servers() {
 }
 
 stop_web_server() { kill "$(cat "/tmp/web$1.pid")"; }
+
+# The service runs as a dynamic user, so everybody must be allowed to run the check.
+check_is_installed() {
+	[[ $(stat -c %a /usr/share/rota/checks/postgresql) == 755 ]] || fail 'the check for PostgreSQL is missing, or has the wrong mode'
+}

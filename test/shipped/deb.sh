@@ -27,6 +27,7 @@ add rota.deb
 unit enabled active
 (($(stat -c %u "/proc/$(process)") != 0)) || fail 'rota runs as root'
 curl -fsS -o /dev/null http://127.0.0.1:8080/healthz
+check_is_installed
 
 step 'an upgrade restarts it, with its configuration and its state'
 tar -xzOf rota.tar.gz --wildcards '*/min-embedded.yaml' >/etc/rota/rota.yaml

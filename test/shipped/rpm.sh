@@ -7,6 +7,7 @@ echo 'disable *' >/usr/lib/systemd/system-preset/99-default-disable.preset
 rpm -i rota.rpm
 unit enabled active
 curl -fsS -o /dev/null http://127.0.0.1:8080/healthz
+check_is_installed
 
 step 'removed and installed again'
 [[ $(systemctl is-enabled rota-drain@192.0.2.10 || true) == disabled ]] || fail 'rota-drain@ is enabled, or missing'

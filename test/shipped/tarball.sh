@@ -4,6 +4,7 @@ step 'the commands of the manual install the tarball'
 mkdir /tmp/unpacked
 tar -xzf rota.tar.gz -C /tmp/unpacked --strip-components=1
 (cd /tmp/unpacked && grep -E '^(install|cp) .* /usr/' share/doc/rota/docs/start/install.md | bash -e)
+check_is_installed
 systemctl daemon-reload
 # shellcheck disable=SC2034 # for the scripts that read this one
 examples=/tmp/unpacked/share/rota/examples

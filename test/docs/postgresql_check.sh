@@ -1,0 +1,52 @@
+# shellcheck shell=bash
+# Two PostgreSQL servers for TestPostgreSQLCheck, in its own namespaces. The server N has the address 127.0.0.N.
+(($$ == 1)) || { echo 'run TestPostgreSQLCheck: this script needs its own namespaces' >&2; exit 2; }
+
+PATH=$(find /usr/lib/postgresql -mindepth 2 -maxdepth 2 -name bin | sort -V | tail -n 1):$PATH
+export PGSERVICEFILE=$PWD/pg_service.conf
+
+# PostgreSQL refuses to run as root.
+unprivileged() { unshare --user --map-user=65534 --map-group=65534 "$@"; }
+
+sql() { psql -XAtq "host=127.0.0.$1 user=admin dbname=postgres" -c "$2"; }
+start() { unprivileged pg_ctl start --silent --pgdata "db$1" --log "db$1.log" -o "-h 127.0.0.$1"; }
+stop() { unprivileged pg_ctl stop --silent --pgdata "db$1"; }
+promote() { sql "$1" 'SELECT pg_promote()' | grep -qx t; }
+check() { "$CHECK" "$1" files/db "127.0.0.$2"; }
+
+await_streaming() {
+	until [[ $(sql "$1" 'SELECT status FROM pg_stat_wal_receiver') == streaming ]]; do sleep 0.1; done
+}
+
+# rebuild N FROM makes the stopped server N a replica of the server FROM.
+rebuild() {
+	rm -rf "db$1" &&
+		pg_basebackup --host "127.0.0.$2" --username admin --pgdata "db$1" --write-recovery-conf --checkpoint fast --no-sync &&
+		start "$1" &&
+		await_streaming "$1"
+}
+
+# The check compares times in whole seconds, and rounds them.
+later() { sleep 2; }
+
+# use_up_wal N writes rows, and removes the WAL that a stopped replica would need.
+use_up_wal() {
+	for _ in 1 2 3; do
+		sql "$1" 'INSERT INTO rows VALUES (1); SELECT pg_switch_wal()' && sql "$1" CHECKPOINT || return
+	done
+}
+
+fill_disk() { ! cat /dev/zero >files/filler; }
+
+# set_up starts the primary 1 and its replica 2. The files of the check get a small disk of their own.
+set_up() {
+	ip link set lo up &&
+		mkdir files &&
+		mount -t tmpfs -o size=1m none files &&
+		printf '%s\n' '[rota]' user=rota dbname=postgres >"$PGSERVICEFILE" &&
+		unprivileged initdb --username admin --auth trust --no-sync --wal-segsize 1 db1 &&
+		printf '%s\n' "unix_socket_directories=''" fsync=off dynamic_shared_memory_type=mmap shared_buffers=16MB >>db1/postgresql.conf &&
+		start 1 &&
+		sql 1 'CREATE ROLE rota LOGIN; CREATE TABLE rows (n int)' &&
+		rebuild 2 1
+}
