@@ -175,6 +175,12 @@ func bootDatabases(t *testing.T) machines {
 	for _, machine := range m {
 		machine.must(t, "the functions", ". /mnt/postgresql.sh && use_resolver && install_check")
 	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			out, _ := m["fra"].run(t, "rota explain db.example.org; journalctl --unit rota --lines 40")
+			t.Logf("the node on fra says:\n%s", out)
+		}
+	})
 	m["ams"].must(t, "the resolver", "systemctl stop rota && start_resolver")
 	m["fra"].must(t, "the primary", "install_database "+fraDatabase+" && start_primary")
 	m["sto"].must(t, "the replica", "install_database "+stoDatabase+" && start_replica "+fraDatabase)
