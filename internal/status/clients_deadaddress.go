@@ -303,7 +303,7 @@ func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *selection.Sel
 		drained[a] = true
 	}
 	if slices.ContainsFunc(wanted, func(a netip.Addr) bool { return !drained[a] }) {
-		d.advice = cmp.Or(d.advice, "No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong.")
+		d.advice = cmp.Or(d.advice, repairAdvice(svc))
 		return
 	}
 	for i := range outlets {

@@ -16,6 +16,15 @@ import (
 const secondPrimaryAdvice = "Unless you have just promoted the server that is left out, stop it or make it a replica. " +
 	"Until then, do not drain the server that has the clients, because they would get old data."
 
+// repairAdvice is for an outage in which no endpoint can take over.
+func repairAdvice(svc *rota.Service) string {
+	if svc.Policy.ExpectUp > 0 {
+		return "No other endpoint can take over. Repair the server with the current data, or correct the check if it is wrong. " +
+			"Any other server must be a replica before it starts."
+	}
+	return "No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong."
+}
+
 // heldBackText says which servers rota holds back, as a clause.
 func heldBackText(sel *selection.Selection) string {
 	return "rota holds back the second primary " + humanize.Names(humanize.Strings(sel.HeldBack()), maxNamed)
