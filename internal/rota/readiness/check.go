@@ -100,8 +100,12 @@ func (s *service) judgeFailingChecks() bool {
 		s.add(defect(CheckNeverPasses, "", "every endpoint answers, but none passes the check, so rota cannot tell a failed "+
 			"server from a working server", "correct the check; `rota check NAME -v` has details").neverIf(true).plannedIf(planned))
 	default:
+		repair := "start the servers"
+		if s.Policy.ExpectUp > 0 { // The first server that starts as a primary can get the clients, whatever its data.
+			repair = "let only a server with the current data run as a primary, and make the others replicas before they start"
+		}
 		s.add(defect(CheckNeverPasses, "", "no endpoint passes its checks now",
-			"start the servers, or correct the check or the firewall; `rota check NAME -v` has details").plannedIf(planned))
+			repair+", or correct the check or the firewall; `rota check NAME -v` has details").plannedIf(planned))
 	}
 	return true
 }

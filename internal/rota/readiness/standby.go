@@ -124,8 +124,12 @@ func (s *service) addStandbyDown(isOut func(*endpoint) bool) {
 	}
 	subject := listed(down)
 	unplanned := slices.ContainsFunc(s.endpoints, func(e endpoint) bool { return isOut(&e) && !s.isPlanned(&e) })
+	repair := "start the server"
+	if s.Policy.ExpectUp > 0 { // A former primary would start as a second primary, with old data.
+		repair = "make sure that the server is a replica before it starts"
+	}
 	f := defect(StandbyDown, subject, "too few endpoints are up for another failover without "+subject,
-		"start the server, or correct the check or the firewall; `rota check NAME -v` has details")
+		repair+", or correct the check or the firewall; `rota check NAME -v` has details")
 	s.add(f.plannedIf(!unplanned))
 }
 
