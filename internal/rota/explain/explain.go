@@ -94,7 +94,12 @@ type explainedService struct {
 	selection *selection.Selection
 	state     *state.State
 	place     *rota.Place // of selection; nil: it is for all clients
+	latest    LatestVotes
 }
+
+// LatestVotes returns the votes whose reasons explain a verdict. A verdict keeps the reasons from the beginning of a
+// failure, because a new reason is no event. With nil, those reasons are shown.
+type LatestVotes func(rota.Verdict) []rota.Vote
 
 // explained returns a service for explanations, or nil if there is none.
 func explained(s *state.State, n rota.Name) *explainedService {
@@ -107,6 +112,11 @@ func explained(s *state.State, n rota.Name) *explainedService {
 
 // Answer explains the answer for type A or AAAA of a service, or of a name of registered hosts. It returns false if there is neither.
 func Answer(s *state.State, n rota.Name, t rota.Type) (Explanation, bool) {
+	return LatestVotes(nil).Answer(s, n, t)
+}
+
+// Answer is the function Answer with the latest reasons.
+func (latest LatestVotes) Answer(s *state.State, n rota.Name, t rota.Type) (Explanation, bool) {
 	v := explained(s, n)
 	if v == nil || v.selection == nil || t != rota.TypeA && t != rota.TypeAAAA {
 		c := s.Hosts().Claim(rota.Key{Name: n, Type: t})
@@ -117,6 +127,7 @@ func Answer(s *state.State, n rota.Name, t rota.Type) (Explanation, bool) {
 			Service: n, Type: t, Answer: c.Set.Data, TTL: c.Set.TTL, Mode: selection.ModeNormal, Changed: c.At, Index: s.Index(), Epoch: s.Lead().Term, Summary: describeClaim(c),
 		}, true
 	}
+	v.latest = latest
 	var unpublishable []selection.Candidate
 	if t == rota.TypeAAAA { // only IPv6 addresses have zone ids
 		unpublishable = v.selection.Unpublishable
@@ -475,6 +486,9 @@ func (v *explainedService) describeVotes(m selection.Candidate) (full, brief str
 		}
 		c := leader.Recount(v.state.Catalog(), verdict.Target, verdict.Votes)
 		agree, all := c.Agreeing(c.Votes, verdict.Status), c.Voices
+		if v.latest != nil && verdict.Status != rota.Up {
+			verdict.Votes = v.latest(verdict)
+		}
 		if reasons := agreeing(verdict); reasons != "" {
 			brief = ": " + reasons
 		}

@@ -12,12 +12,17 @@ import (
 
 // AnswerFor is Explain for the clients of one place.
 func AnswerFor(s *state.State, n rota.Name, t rota.Type, p rota.Place) (Explanation, bool) {
+	return LatestVotes(nil).AnswerFor(s, n, t, p)
+}
+
+// AnswerFor is the function AnswerFor with the latest reasons.
+func (latest LatestVotes) AnswerFor(s *state.State, n rota.Name, t rota.Type, p rota.Place) (Explanation, bool) {
 	v := explained(s, n)
 	if v == nil || v.selection.CountPlaces() == 0 || !v.Service.IsPlaced() || t != rota.TypeA && t != rota.TypeAAAA {
-		return Answer(s, n, t)
+		return latest.Answer(s, n, t)
 	}
 	all, own := v.selection, s.SelectionFor(n, p)
-	v.selection, v.place = own, &p
+	v.selection, v.place, v.latest = own, &p, latest
 	var others []selection.Candidate
 	usable := own.Family(t).Index()
 	for _, m := range all.Family(t).Candidates {
