@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -98,8 +99,9 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 		Use: "failback SERVICE...", Short: "Move clients back from the standby, for services with manual failback", Args: cobra.MinimumNArgs(1),
 		Long: "Move clients back from the standby. This command is for services with `failback: manual` or " +
 			"`strict`. With `manual`, the clients move as soon as a preferred endpoint (one with a lower priority " +
-			"number) is up. With `strict`, they must be able to move at once. The command waits up to 20 seconds for " +
-			"the checks. It then refuses the service, with exit code 4, but still moves the other services.\n\n" +
+			"number) is up. With `strict`, they must be able to move at once. The command waits for the next checks: " +
+			"20 seconds, or longer with a long `interval`. It then refuses the service, with exit code 4, but still " +
+			"moves the other services.\n\n" +
 			"After the next failover, you have to run the command again. The exit code is 0 even if no service was " +
 			"waiting for a failback. In place of a SERVICE, you can give any MATCH." + matchHelp,
 		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",
@@ -109,11 +111,15 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would happen, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		req.Services, req.Author, req.Reason = args, client.Author(), cleanReason(req.Reason)
-		var reply api.FailbackReply
-		if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/failback", nil, req, &reply); err != nil {
+		cl, err := g.client()
+		if err != nil {
 			return err
 		}
-		err := ui.show(f, reply, func(b *strings.Builder) {
+		reply, failure := cl.Failback(cmd.Context(), req, func(awaited []status.FailedBack) { noteAwaitedChecks(ui, awaited) })
+		if failure != nil && len(reply.Services) == 0 {
+			return failure
+		}
+		err = ui.show(f, reply, func(b *strings.Builder) {
 			if req.DryRun {
 				b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
 			}
@@ -121,9 +127,21 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 			writeLocalOrder(b, reply.Local)
 		})
 		warn(ui, status.FailbackWarnings(reply.Services))
-		return cmp.Or(err, refusalOfFailbacks(reply.Services))
+		return cmp.Or(err, failure, refusalOfFailbacks(reply.Services))
 	})
 	return c
+}
+
+// noteAwaitedChecks says why a failback takes longer than usual.
+func noteAwaitedChecks(ui *console, awaited []status.FailedBack) {
+	var names []string
+	var longest time.Duration
+	for _, s := range awaited {
+		names = append(names, s.Service)
+		longest = max(longest, s.ChecksNeed)
+	}
+	ui.say("note: the checks of %s can take %s to notice a switchover, so the command keeps trying; Ctrl-C cancels that",
+		humanize.Names(names, maxAnswers), humanize.Span(longest))
 }
 
 // refusalOfFailbacks returns an error that names the services whose failback was refused, or nil.

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"reflect"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/validation"
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -20,6 +22,8 @@ import (
 type errorAnswer struct {
 	huma.ErrorModel
 	Code string `json:"code,omitempty"`
+
+	Refused []status.FailedBack `json:"refused,omitempty"` // only of a failback
 
 	cause error // for the pages, which have their own words for a rota.Refusal; may be nil
 }
@@ -32,12 +36,17 @@ const (
 
 func (e *errorAnswer) Unwrap() error { return e.cause }
 
-// describeErrorCode adds the code to huma's schema of errors, which allows no unknown keys.
-func describeErrorCode(document *huma.OpenAPI) {
+// describeErrorFields adds the fields of errorAnswer to huma's schema of errors, which allows no unknown keys.
+func describeErrorFields(document *huma.OpenAPI) {
 	document.Components.Schemas.Map()["ErrorModel"].Properties["code"] = &huma.Schema{
 		Type: huma.TypeString,
 		Description: "Tells apart errors with the same status, for programs: no_such_path or not_added. " +
 			"Most errors have no code.",
+	}
+	refused := document.Components.Schemas.Schema(reflect.TypeFor[status.FailedBack](), true, "")
+	document.Components.Schemas.Map()["ErrorModel"].Properties["refused"] = &huma.Schema{
+		Type: huma.TypeArray, Items: refused,
+		Description: "The result for each service, if a failback is refused for all of them. Absent with more than 1000 services.",
 	}
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +18,9 @@ import (
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
+
+// MaxFailbackServices is the maxItems of FailbackRequest.Services.
+const MaxFailbackServices = 1000
 
 // FailbackRequest lets services with manual failback return to their best priority.
 type FailbackRequest struct {
@@ -55,12 +59,11 @@ func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackRep
 			break
 		}
 	}
-	if len(out.Services) == 0 && len(f.refused) > 0 {
-		return nil, f.refusal()
+	refused := f.refusedResults()
+	if len(out.Services) == 0 && len(refused) > 0 {
+		return nil, refusedFailbacks(refused)
 	}
-	for _, r := range f.refused {
-		out.Services = append(out.Services, f.view.RefusedFailback(r))
-	}
+	out.Services = append(out.Services, refused...)
 	return out, nil
 }
 
@@ -151,12 +154,35 @@ func (s *Writer) requestedFailback(c auth.Caller, v *status.View, in FailbackReq
 	return f.forServices(v, manual), nil
 }
 
-// refusal is the error for a request of which every service is refused.
-func (f failback) refusal() error {
-	first := f.view.RefusedFailback(f.refused[0])
+// refusedResults returns the results of the refused services.
+func (f failback) refusedResults() (out []status.FailedBack) {
+	for _, r := range f.refused {
+		result := f.view.RefusedFailback(r)
+		// The name of a wildcard service can match other services, whose newer failover a repeated request would end.
+		if len(f.view.State.Matcher().MatchServices(result.Service)) > 1 {
+			result.ChecksNeed = 0
+		}
+		out = append(out, result)
+	}
+	return out
+}
+
+// refusedFailbacks is the error for a request of which every service is refused.
+func refusedFailbacks(refused []status.FailedBack) error {
+	refusal := FailbackRefusal(refused)
+	err := newError(http.StatusConflict, refusal.Error(), refusal)
+	if len(refused) <= MaxFailbackServices {
+		err.Refused = refused
+	}
+	return err
+}
+
+// FailbackRefusal sums up the results of a failback of which every service is refused.
+func FailbackRefusal(refused []status.FailedBack) *rota.Refusal {
+	first := refused[0]
 	refusal := &rota.Refusal{Held: true, Cause: first.Service + " " + first.Text}
-	if more := len(f.refused) - 1; more > 0 {
+	if more := len(refused) - 1; more > 0 {
 		refusal.Addition = ". The failback of " + humanize.Count(more, "more service") + " is refused too"
 	}
-	return refusedOrder(refusal)
+	return refusal
 }

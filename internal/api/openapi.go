@@ -78,7 +78,7 @@ func (s *Server) describe() *huma.OpenAPI {
 	for _, addTo := range s.declared {
 		addTo(a)
 	}
-	describeErrorCode(a.OpenAPI())
+	describeErrorFields(a.OpenAPI())
 	describeEnums(a.OpenAPI().Components.Schemas)
 	return a.OpenAPI()
 }

@@ -178,7 +178,7 @@ func (s *Writer) requestedOrder(c auth.Caller, v *status.View, in WhatIfRequest)
 	case in.Failback != nil:
 		f, err := s.requestedFailback(c, v, *in.Failback)
 		if len(f.names) == 0 && len(f.refused) > 0 {
-			err = f.refusal()
+			err = refusedFailbacks(f.refusedResults())
 		}
 		if err != nil || len(f.event.Failback) == 0 {
 			return nil, f.names, err

@@ -189,6 +189,7 @@ type Problem struct {
 		Message  string `json:"message"`
 		Location string `json:"location"`
 	} `json:"errors"`
+	Refused []status.FailedBack `json:"refused"` // only of a failback
 
 	later bool // nothing was done, and it may be asked again
 }

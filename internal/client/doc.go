@@ -7,5 +7,6 @@
 //   - Finding the node: directory.go
 //   - Services and their problems: status.go
 //   - Plans and instructions: publishers.go
+//   - Failbacks: failback.go
 //   - Reloads: reload.go
 package client

@@ -70,14 +70,18 @@ func (o *Outage) failBack(ids []rota.EndpointID) error {
 	return nil
 }
 
-// refusedFailbacks returns the services that the API would still refuse after its wait for verdicts. A step takes no
-// time, so a copy of the simulation does the waiting.
+// refusedFailbacks returns the services that `rota failback` would still refuse after its wait for verdicts. A step
+// takes no time, so a copy of the simulation does the waiting.
 func (o *Outage) refusedFailbacks(names []rota.Name) []state.RefusedFailback {
 	refused := o.state.RefusedFailbacks(names, o.Now())
 	if len(refused) == 0 {
 		return nil
 	}
-	later, limit := o.Fork(), o.Elapsed()+state.MaxFailbackWait
+	wait := state.MaxFailbackWait
+	for _, r := range refused {
+		wait = max(wait, status.ChecksNeed(o.state, r, o.Now()))
+	}
+	later, limit := o.Fork(), o.Elapsed()+wait
 	later.Observe(nil)
 	for len(refused) > 0 && later.advanceOnce(limit) {
 		refused = later.state.RefusedFailbacks(names, later.Now())

@@ -23,6 +23,8 @@ type FailedBack struct {
 	Text    string   `json:"text" doc:"The same in words for people."`
 
 	Obstacle string `json:"obstacle,omitempty" doc:"Why the answer cannot reach some DNS, in words for people."`
+
+	ChecksNeed time.Duration `json:"checks_need_ns,omitempty" doc:"With refused: how long the checks can take to notice a switchover. Repeat the request for this name until that time has passed since your first request. Absent: do not repeat it."`
 }
 
 // FailbackWarnings returns ObstacleTexts for the results of a failback.

@@ -1,6 +1,11 @@
 package status
 
 import (
+	"cmp"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/patience"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -17,7 +22,44 @@ func (v *View) RefusedFailback(r state.RefusedFailback) FailedBack {
 	}
 	return FailedBack{
 		Service: r.Service.Short(), Result: FailbackRefused, Answer: answerOf(v.State.Records(r.Service)), Text: words,
+		ChecksNeed: ChecksNeed(v.State, r, v.Now),
 	}
+}
+
+// ChecksNeed returns how long the verdicts can take to show a switchover that has just happened. It returns 0 if only
+// a person can end the refusal, because waiting for that person would be a failback in advance.
+func ChecksNeed(st *state.State, r state.RefusedFailback, now time.Time) (longest time.Duration) {
+	awaitsThaw := st.Frozen() != nil && r.Obstacle == state.MainIsDown
+	if r.Obstacle == state.MainIsTakenOut || awaitsThaw {
+		return 0
+	}
+	// All endpoints count, because the standby may be the next obstacle once the main server is up.
+	svc := st.Service(r.Service)
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		for _, u := range e.Checks {
+			target, isProbed := st.Target(e.Target(u).ID)
+			if isProbed && isRequired(u) {
+				longest = max(longest, timeToNextVerdict(target, st.Verdict(target.ID), now))
+			}
+		}
+	}
+	return longest
+}
+
+// timeToNextVerdict returns the longest time from a change of a server until the leader has the votes on it.
+func timeToNextVerdict(target rota.Target, verdict rota.Verdict, now time.Time) time.Duration {
+	t := target.Check.Timing
+	interval := t.Interval
+	// The slow interval counts from the vote of each vantage, which is older than the verdict.
+	isLongDown := verdict.Status == rota.Down && now.Sub(verdict.Since) >= rota.SlowAfter-longestDetection
+	if target.Lazy || isLongDown {
+		interval = max(interval, cmp.Or(t.SlowInterval, rota.DefaultTiming().SlowInterval))
+	}
+	jitter := interval / 20
+	probing := time.Duration(max(t.Rise, t.Fall)) * max(t.FastInterval, t.Timeout)
+	confirmation := max(probing, patience.Confirmation(t)+t.Timeout)
+	return interval + jitter + confirmation + rota.MinReportInterval
 }
 
 // FailbackRefusalText says why a service stays at its standby, and what to do. The text follows the name of the service.
@@ -39,5 +81,6 @@ func FailbackRefusalText(r state.RefusedFailback) string {
 		return stays + "the main servers cannot take all its clients. See `rota explain " + text.ShellWord(r.Service.Short()) + "`"
 	}
 	return stays + "the main server " + servers + " does not pass its checks. " +
-		"Start or promote it when it has the current data, wait for its next checks" + again
+		"Start or promote it only if it has the current data; otherwise, a database must be a replica before it starts. " +
+		"Wait for its next checks" + again
 }
