@@ -134,7 +134,7 @@ func (s *Reader) Explain(ctx context.Context, in *ExplainInput) (*status.Explain
 	if err != nil {
 		return nil, statusError(http.StatusUnprocessableEntity, "%v", err)
 	}
-	x, ok := explain.Answer(v.State, svc.Name, t)
+	x, ok := v.Explain(svc.Name, t)
 	if !ok {
 		return nil, statusError(http.StatusNotFound, "service %s has no answer yet", svc.Name.Short())
 	}

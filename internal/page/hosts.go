@@ -319,7 +319,7 @@ func (s *Site) group(w http.ResponseWriter, r *http.Request) {
 	p.Rows, p.More = onePage(r, p.count(v, ids), "more name")
 	for i := range p.Rows {
 		s.describeDependent(v, &p.Rows[i], p.Period)
-		p.noteFailures(v.State, &p.Rows[i])
+		p.noteFailures(v, &p.Rows[i])
 	}
 	f.Static = v.State.ServiceList().Len() > manyServices
 	// A node runs one simulation at a time, so a page that updates itself must not delay the preview of an order.
@@ -398,18 +398,18 @@ func (p *group) noteOverrides(st *state.State, id rota.EndpointID, now time.Time
 func (p *group) isDown() bool { return p.down == p.all }
 
 // noteFailures adds the failed checks of a name. A failure that several names share is listed once.
-func (p *group) noteFailures(st *state.State, d *dependent) {
-	svc := st.Service(d.name)
+func (p *group) noteFailures(v *status.View, d *dependent) {
+	svc := v.State.Service(d.name)
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		if !d.has(e.Address) || len(p.Failed) == failuresListed {
 			continue
 		}
-		verdict, _, checked := st.DecidingVerdict(d.name, e)
+		verdict, _, checked := v.State.DecidingVerdict(d.name, e)
 		if !checked || verdict.Status != rota.Down {
 			continue
 		}
-		words := e.Address.String() + " fails its check" + failureReason(verdict.Votes) + "."
+		words := e.Address.String() + " fails its check" + failureReason(v.LatestVotes(verdict)) + "."
 		if !slices.ContainsFunc(p.Failed, func(x failedCheck) bool { return x.Text == words }) {
 			p.Failed = append(p.Failed, failedCheck{words, verdict.Since})
 		}

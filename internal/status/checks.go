@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -179,10 +181,25 @@ func askedAt(e *rota.Endpoint, id rota.TargetID) string {
 	return cmp.Or(e.Monitor, e.Address).String()
 }
 
-// voteReason returns the reason of a vote for the verdict's status: a current vote, or else one from the time of the
-// verdict.
+// LatestVotes returns the newest votes for the status of a verdict. The verdict itself keeps the reasons from the
+// beginning of a failure, because a new reason is no event. A follower has only its own report, so it returns the
+// votes of the verdict until its own probes find another reason.
+func (v *evidence) LatestVotes(d rota.Verdict) []rota.Vote {
+	agrees := func(vote rota.Vote) bool { return vote.Status == d.Status && vote.Reason != "" }
+	current := immutable.Filter(leader.NewBallot(v.State, v.reports, v.Now).Votes(d.Target), agrees)
+	hasNewReason := func(vote rota.Vote) bool {
+		return !slices.ContainsFunc(d.Votes, func(then rota.Vote) bool { return explain.FailureOf(then) == explain.FailureOf(vote) })
+	}
+	isComplete := v.HasAllReports && len(current) > 0
+	if isComplete || slices.ContainsFunc(current, hasNewReason) {
+		return current
+	}
+	return d.Votes
+}
+
+// voteReason returns the latest reason of a vote for the verdict's status.
 func (v *evidence) voteReason(d *rota.Verdict) string {
-	for _, vote := range slices.Concat(v.votes(d.Target), d.Votes) {
+	for _, vote := range v.LatestVotes(*d) {
 		if vote.Status == d.Status && vote.Reason != "" {
 			return vote.Reason
 		}

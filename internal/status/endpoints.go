@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/selection"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -117,7 +115,7 @@ func (v *View) Endpoints(svc *rota.Service, wanted func(*rota.Endpoint) bool) []
 		}
 	}
 	if len(out) > 0 {
-		setReasons(v.State, svc, out, cuts())
+		v.setReasons(svc, out, cuts())
 	}
 	return out
 }
@@ -311,10 +309,10 @@ func familyOf(a netip.Addr) rota.Type {
 }
 
 // setReasons sets the reasons. It explains each address family once for all endpoints.
-func setReasons(st *state.State, svc *rota.Service, es []EndpointView, cuts AnswerCuts) {
+func (v *View) setReasons(svc *rota.Service, es []EndpointView, cuts AnswerCuts) {
 	why, brief := map[netip.Addr]string{}, map[netip.Addr]string{}
 	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-		x, ok := explain.Answer(st, svc.Name, t)
+		x, ok := v.Explain(svc.Name, t)
 		if !ok {
 			return
 		}

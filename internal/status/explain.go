@@ -70,6 +70,11 @@ type LastChange struct {
 	ETag   string    `json:"etag"`
 }
 
+// Explain is explain.Answer with the latest reasons of the checks.
+func (v *View) Explain(n rota.Name, t rota.Type) (explain.Explanation, bool) {
+	return explain.LatestVotes(v.LatestVotes).Answer(v.State, n, t)
+}
+
 // ExplainForAll explains what any client of a service gets. x is the explanation of the state.
 func (v *View) ExplainForAll(svc *rota.Service, x explain.Explanation) *Explained {
 	if records := v.givenRecords(svc); records.Alias() != "" || isPlaced(svc) && !v.chooses(svc) {
@@ -272,7 +277,7 @@ type clientAnswer struct {
 // ExplainForClient explains what one client of a service gets. clients is only called if the service has places.
 func (v *View) ExplainForClient(svc *rota.Service, t rota.Type, subnet netip.Prefix, clients func() *clients.Map) *Explained {
 	c := v.answerClient(svc, subnet, clients)
-	x, _ := explain.AnswerFor(v.State, svc.Name, t, c.place)
+	x, _ := explain.LatestVotes(v.LatestVotes).AnswerFor(v.State, svc.Name, t, c.place)
 	x.Answer = answerOfType(c.records, t)
 	if c.Spills {
 		x.Summary += "; this client spills over to another site, so it does not get the endpoints selected for its own site"

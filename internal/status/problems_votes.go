@@ -81,6 +81,8 @@ func (v *evidence) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote
 	stored := !slices.ContainsFunc(votes, isDown)
 	if stored {
 		votes = worst.Votes
+	} else if !v.HasAllReports && !v.alone && worst.Status == rota.Down {
+		votes = v.withoutOutdatedFailures(worst, votes)
 	}
 	count := map[string]int{}
 	for _, x := range votes {
@@ -97,6 +99,15 @@ func (v *evidence) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote
 		}
 	}
 	return s
+}
+
+// withoutOutdatedFailures leaves out the remembered votes for down whose reason LatestVotes no longer has.
+func (v *evidence) withoutOutdatedFailures(d rota.Verdict, votes []rota.Vote) []rota.Vote {
+	latest := v.LatestVotes(d)
+	return immutable.Filter(votes, func(vote rota.Vote) bool {
+		hasSameReason := func(x rota.Vote) bool { return explain.FailureOf(x) == explain.FailureOf(vote) }
+		return vote.Status != rota.Down || slices.ContainsFunc(latest, hasSameReason)
+	})
 }
 
 // hasOwnMonitors reports whether each endpoint has a monitor of its own, which is probed in its place.
