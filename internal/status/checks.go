@@ -187,6 +187,9 @@ func askedAt(e *rota.Endpoint, id rota.TargetID) string {
 func (v *evidence) LatestVotes(d rota.Verdict) []rota.Vote {
 	agrees := func(vote rota.Vote) bool { return vote.Status == d.Status && vote.Reason != "" }
 	current := immutable.Filter(leader.NewBallot(v.State, v.reports, v.Now).Votes(d.Target), agrees)
+	for i := range current {
+		current[i].Reason = text.CleanReason("%s", current[i].Reason)
+	}
 	hasNewReason := func(vote rota.Vote) bool {
 		return !slices.ContainsFunc(d.Votes, func(then rota.Vote) bool { return explain.FailureOf(then) == explain.FailureOf(vote) })
 	}
