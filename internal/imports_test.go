@@ -54,6 +54,7 @@ var pureImports = map[string]string{
 	"unicode/utf8":    "text",
 
 	"encoding/json/jsontext": "finds values in a JSON document",
+	"encoding/json/v2":       "reads a stored spelling with the options of the caller",
 }
 
 // clockFunctions lists what pure packages must not use of package time. The time comes from the event, so that a replay gives the same state.

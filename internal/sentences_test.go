@@ -45,7 +45,7 @@ var ownSentences = []exception{
 	},
 	{
 		"They fit the first words of a sentence into another sentence. Only the grammar depends on it.",
-		[]string{"client/view/headline.go:writeFailure", "status/problems.go:Brief"},
+		[]string{"client/view/headline.go:writeFailure", "status/problem/problem.go:Brief"},
 	},
 	{
 		"It drops the first words of an error, which the surrounding text already has.",
