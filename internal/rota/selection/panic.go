@@ -13,6 +13,9 @@ import (
 func (f *family) keepLastGoodAnswer() Mode {
 	f.readmitLastResort()
 	f.plan.beforeTrouble = f.answerBeforeTrouble()
+	if f.plan.othersMayBeReplicas {
+		return ModeKeep // the last resort serves, also if it only announces a drain
+	}
 	for m := range f.kept {
 		if m.EffectiveHealth() == rota.Up || f.isLastGood(m) {
 			return ModeKeep
