@@ -49,13 +49,18 @@ func TestPostgreSQLCheck(t *testing.T) {
 		db.passes(t, "watch 2", "a primary on timeline 2")
 		db.passes(t, "write 1", "a primary on timeline 1")
 
-		// After a restart, the same servers look like a failover whose old primary returns.
+		// The primary has taken rows since the mistake, so a restart must not make it stale.
 		db.must(t, "a restart", "stop 1 && later && start 1")
-		db.fails(t, "write 1", "a stale primary: …")
+		db.passes(t, "write 1", "a primary on timeline 1")
 
 		db.must(t, "the repair", "stop 2 && rebuild 2 1")
 		db.passes(t, "watch 2", "a replica on timeline 1")
 		db.passes(t, "write 1", "a primary on timeline 1")
+
+		db.must(t, "a real failover to the same timeline", "stop 1 && promote 2")
+		db.passes(t, "write 2", "a primary on timeline 2")
+		db.must(t, "the old primary returns", "later && start 1")
+		db.fails(t, "write 1", "a stale primary: …")
 	})
 
 	t.Run("a full disk", func(t *testing.T) {
@@ -95,7 +100,7 @@ func TestPostgreSQLCheck(t *testing.T) {
 		db.must(t, "the switchover", "touch db1/standby.signal && stop 1 && promote 2")
 		db.passes(t, "write 2", "a primary on timeline 2")
 		db.must(t, "a start without a source", "start 1")
-		db.fails(t, "watch 1", "a replica that does not follow 127.0.0.2")
+		db.fails(t, "watch 1", "a replica that does not follow 127.0.0.2. If that server is gone for good, delete …")
 
 		db.must(t, "the source", `sql 1 "ALTER SYSTEM SET primary_conninfo = 'host=127.0.0.2 user=admin'"`)
 		db.must(t, "streaming", "sql 1 'SELECT pg_reload_conf()' && await_streaming 1")
