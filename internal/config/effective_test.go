@@ -56,6 +56,7 @@ var commandWithArguments = regexp.MustCompile(`((?:command|reload): \[[^,\]]+),[
 func readsBack(t *testing.T, name, text string, o Options) bool {
 	t.Helper()
 	text = commandWithArguments.ReplaceAllString(text, "$1]") // they are always hidden, but all other keys must be compared
+	text = webhookWithPath.ReplaceAllString(text, "$1")       // and so is this path
 	c, err := Parse("/etc/rota/rota.yaml", []byte(text), o)
 	if err != nil {
 		return false
@@ -78,6 +79,8 @@ func readsBack(t *testing.T, name, text string, o Options) bool {
 	}
 	return true
 }
+
+var webhookWithPath = regexp.MustCompile(`(type: webhook, url: "https://[^/"]+)/[^"]*`)
 
 // sameMeaning compares configurations but for where they stand. A check without a name gets one by how it was written.
 var sameMeaning = cmp.Options{
