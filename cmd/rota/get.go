@@ -321,7 +321,10 @@ func resources() []resource {
 				if z.Serial != 0 {
 					serial = fmt.Sprint(z.Serial)
 				}
-				return []string{z.Zone, z.Publisher, z.State.Emphasized(), fmt.Sprint(z.Services), view.Age(z.Written, now), serial, strings.Join(z.Servers, " "), z.Error}
+				return []string{
+					z.Zone, z.Publisher, z.State.Emphasized(), fmt.Sprint(z.Services), view.Age(z.Written, now),
+					serial, strings.Join(z.Servers, " "), z.Error,
+				}
 			}, func(z status.ZoneView) string { return z.Zone }).narrowed("ERROR", "SERVICES", "WRITTEN"),
 		incidents(),
 		availability(),
@@ -329,7 +332,8 @@ func resources() []resource {
 			[]string{"EVENT", "AGE", "KIND", "ACTOR", "WHAT", "TIME"},
 			func(r explain.Record, now time.Time) []string {
 				return []string{
-					fmt.Sprint(r.Event.Index), view.Age(r.Event.At, now), string(r.Event.Kind), r.Event.Actor, eventtext.Summary(r), r.Event.At.UTC().Format(time.RFC3339),
+					fmt.Sprint(r.Event.Index), view.Age(r.Event.At, now), string(r.Event.Kind), r.Event.Actor,
+					eventtext.Summary(r), r.Event.At.UTC().Format(time.RFC3339),
 				}
 			}, func(r explain.Record) string { return fmt.Sprint(r.Event.Index) }).limited().narrowed("WHAT", "KIND"),
 		listOf("changes", "/api/v1/changes", 7,
@@ -361,7 +365,8 @@ func resources() []resource {
 			func(m status.MaintenanceView, _ time.Time) []string {
 				const layout = "2006-01-02 15:04Z"
 				return []string{
-					m.Match, string(m.State), m.From.UTC().Format(layout), m.Until.UTC().Format(layout), m.Every, string(m.Action), fmt.Sprint(m.Endpoints), humanize.Few(m.Held, " "), m.Reason,
+					m.Match, string(m.State), m.From.UTC().Format(layout), m.Until.UTC().Format(layout), m.Every,
+					string(m.Action), fmt.Sprint(m.Endpoints), humanize.Few(m.Held, " "), m.Reason,
 				}
 			}, func(m status.MaintenanceView) string { return m.Match }).narrowed("REASON", "ENDPOINTS", "ACTION"),
 		listOf("registrations", "/api/v1/registrations", 6,
@@ -411,7 +416,8 @@ func heldChanges() resource {
 	return listOf("changes", "/api/v1/records", 6,
 		[]string{"PUBLISHER", "ZONE", "NAME", "TYPE", "HELD", "WHY"},
 		func(r api.RecordView, _ time.Time) []string {
-			return []string{r.Publisher, r.Zone.Short(), view.RelativeName(r.Name, r.Zone), r.Type.String(), eventtext.DataChange(r.Data, r.Want), r.Why}
+			name, change := view.RelativeName(r.Name, r.Zone), eventtext.DataChange(r.Data, r.Want)
+			return []string{r.Publisher, r.Zone.Short(), name, r.Type.String(), change, r.Why}
 		}, func(r api.RecordView) string { return r.Name.Short() + "/" + r.Type.String() }).narrowed("WHY")
 }
 
@@ -531,7 +537,8 @@ func publisherTable(b []byte, now time.Time) (*view.Table, error) {
 			if z.Error != "" {
 				t.Wide = 0 // `rota status` names this command as the next one, so it must say what is wrong
 			}
-			t.Add(p.Publisher, p.Type, z.Zone.Short(), z.State.Emphasized(), view.Age(z.Read, now), view.Age(z.Written, now), fmt.Sprint(z.Drift), fmt.Sprint(z.Failures),
+			t.Add(p.Publisher, p.Type, z.Zone.Short(), z.State.Emphasized(),
+				view.Age(z.Read, now), view.Age(z.Written, now), fmt.Sprint(z.Drift), fmt.Sprint(z.Failures),
 				fmt.Sprint(z.Epoch), z.Error)
 		}
 	}

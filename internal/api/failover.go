@@ -214,7 +214,8 @@ func (s *Writer) requestedEndOfFailover(c auth.Caller, v *status.View, in EndFai
 	var drained []rota.EndpointID       // also deleted ones, which would drain the next endpoints
 	name, _ := rota.ParseName(in.Match) // other patterns equal no service
 	for _, o := range v.State.Overrides() {
-		if o.Kind == rota.OverrideForFailover && (o.Match == in.Match || o.Endpoint.Service == name) && c.Names.Allows(o.Endpoint.Service) {
+		isMeant := o.Match == in.Match || o.Endpoint.Service == name
+		if o.Kind == rota.OverrideForFailover && isMeant && c.Names.Allows(o.Endpoint.Service) {
 			drained = append(drained, o.Endpoint)
 		}
 	}

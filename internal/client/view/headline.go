@@ -95,8 +95,9 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	switch i := slices.IndexFunc(overrides, func(o api.ListedOverride) bool { return o.Action == rota.ActionForceUp }); {
 	case len(problems) > 0:
 		p := &problems[0]
-		if j := slices.IndexFunc(problems, func(q problem.Problem) bool { return q.Kind == problem.KindHeld }); p.Kind == problem.KindDegraded && j >= 0 {
-			p = &problems[j] // the reason why clients still get what is down
+		held := slices.IndexFunc(problems, func(q problem.Problem) bool { return q.Kind == problem.KindHeld })
+		if p.Kind == problem.KindDegraded && held >= 0 {
+			p = &problems[held] // the reason why clients still get what is down
 		}
 		concerned, named = affected(p, h.services), p.Scope == problem.ScopeServices
 		what, next = h.word(p)+strings.TrimPrefix(p.Brief(), p.Word()), p.Next

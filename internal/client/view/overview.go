@@ -214,8 +214,9 @@ func (o *Overview) listed() []status.ServiceView {
 		}
 	}
 	rank := func(s status.ServiceView) int {
+		hasOnlyOverrides := s.Held > 0 && len(s.Failing) == 0
 		switch {
-		case s.Status == selection.ServiceDegraded && s.Held > 0 && len(s.Failing) == 0 && !s.ClientsGetOther(): // as somebody wants it
+		case s.Status == selection.ServiceDegraded && hasOnlyOverrides && !s.ClientsGetOther(): // as somebody wants it
 			return 1
 		case status.IsBad(s), s.FailsOnTrial:
 			return 0
