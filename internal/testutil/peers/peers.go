@@ -29,6 +29,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Kind is a kind of name server.
@@ -96,6 +98,9 @@ type Config struct {
 	At    Place
 	Port  int // to listen on; 0: 53 if Place has an address, else a free one
 
+	// AsText makes PowerDNS store records in SQLite, which keeps their text as it was written, and allows LUA records.
+	AsText bool
+
 	// OtherView has zones for a second view, which unsigned requests from 127.0.0.1 get. BIND
 	OtherView []Zone
 }
@@ -111,6 +116,7 @@ type NameServer struct {
 	port int
 	api  int // of the HTTP API of PowerDNS
 	run  *process
+	runs []*process // all that were started; the last is run
 }
 
 // APIKey is the key for the HTTP API of PowerDNS.
@@ -135,6 +141,12 @@ func Start(t testing.TB, kind Kind, c Config) *NameServer {
 		s.port = FreePort(t)
 	}
 	s.api = FreePort(t)
+	// A restart must not change the order of the cleanups, because a proxy that was started later may still use the server.
+	t.Cleanup(func() {
+		for _, p := range s.runs {
+			p.end()
+		}
+	})
 	s.configure()
 	s.Restart()
 	return s
@@ -163,12 +175,13 @@ func (s *NameServer) Restart() {
 	}
 	switch s.Kind {
 	case BIND:
-		s.run = start(s.t, s.c.At, "named", "bind9", s.dir, "-g", "-c", s.path("named.conf"))
+		s.run = launch(s.t, s.c.At, "named", "bind9", s.dir, "-g", "-c", s.path("named.conf"))
 	case Knot:
-		s.run = start(s.t, s.c.At, "knotd", "knot", s.dir, "-c", s.path("knot.conf"))
+		s.run = launch(s.t, s.c.At, "knotd", "knot", s.dir, "-c", s.path("knot.conf"))
 	case PowerDNS:
-		s.run = start(s.t, s.c.At, "pdns_server", "pdns-server", s.dir, "--config-dir="+s.dir)
+		s.run = launch(s.t, s.c.At, "pdns_server", "pdns-server", s.dir, "--config-dir="+s.dir)
 	}
+	s.runs = append(s.runs, s.run)
 	s.run.await(func() error {
 		for _, z := range s.c.Zones {
 			m := new(dns.Msg)
@@ -273,7 +286,7 @@ func (s *NameServer) Update(zone string, remove, add []string) {
 	m.Insert(s.records(add))
 	k := s.c.Keys[0]
 	m.SetTsig(k.Name+".", dns.CanonicalName(k.Algorithm), 300, time.Now().Unix())
-	c := &dns.Client{Net: "tcp", TsigSecret: map[string]string{k.Name + ".": k.Secret}}
+	c := &dns.Client{Net: "tcp", Timeout: askLimit, TsigSecret: map[string]string{k.Name + ".": k.Secret}}
 	answer, err := s.ask(c, m)
 	if err != nil || answer.Rcode != dns.RcodeSuccess {
 		s.t.Fatalf("%s: update of %s by hand: %v %v", s.Kind, zone, answer, err)
@@ -497,8 +510,12 @@ func (s *NameServer) hostPort(at string) (host, port string) {
 }
 
 func (s *NameServer) configurePowerDNS() {
-	s.write("pdns.conf", `launch=lmdb
-lmdb-filename=%s
+	storage := "launch=lmdb\nlmdb-filename=" + s.path("db")
+	if s.c.AsText {
+		s.createSQLite()
+		storage = "launch=gsqlite3\nenable-lua-records=yes\ngsqlite3-database=" + s.path("db")
+	}
+	s.write("pdns.conf", `%s
 local-address=%s
 local-port=%d
 socket-dir=%s
@@ -517,7 +534,7 @@ webserver-port=%d
 webserver-allow-from=0.0.0.0/0
 api=yes
 api-key=%s
-`, s.path("db"), s.host, s.port, s.dir, s.host, s.api, APIKey)
+`, storage, s.host, s.port, s.dir, s.host, s.api, APIKey)
 	s.pdnsutil("import-tsig-key", "nobody", "hmac-sha256", "bm9ib2R5IGhhcyB0aGlzIGtleQ==") // PowerDNS would allow updates without a key
 	for _, z := range s.c.Zones {
 		name := strings.TrimSuffix(z.Name, ".")
@@ -531,6 +548,18 @@ api-key=%s
 		}
 	}
 	s.pdnsKeys()
+}
+
+func (s *NameServer) createSQLite() {
+	s.t.Helper()
+	const schema = "/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql"
+	if _, err := os.Stat(schema); err != nil {
+		testhelp.Missing(s.t, "%v: apt-get install --no-install-recommends pdns-backend-sqlite3", err)
+	}
+	create := exec.Command(Program(s.t, "sqlite3", "sqlite3"), s.path("db"), ".read "+schema)
+	if out, err := create.CombinedOutput(); err != nil {
+		s.t.Fatalf("sqlite3: %v\n%s", err, out)
+	}
 }
 
 // pdnsKeys allows the keys to update and transfer the zones of PowerDNS that are not Closed.

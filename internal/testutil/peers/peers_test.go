@@ -79,3 +79,15 @@ func TestFreePort(t *testing.T) {
 		given[port] = true
 	}
 }
+
+// What a test has started after a server may use that server until its own cleanup, even if the server was restarted.
+func TestRestartKeepsOrderOfCleanups(t *testing.T) {
+	t.Parallel()
+	s := Start(t, Knot, Config{Zones: []Zone{{Name: "example.test."}}})
+	t.Cleanup(func() {
+		if records := s.Dump("example.test."); len(records) != 3 {
+			t.Errorf("the zone has %q", records)
+		}
+	})
+	s.Restart()
+}

@@ -63,7 +63,16 @@ func Program(t testing.TB, name, pkg string) string {
 	return ""
 }
 
+// start starts a process that ends with the test.
 func start(t testing.TB, at Place, name, pkg, dir string, args ...string) *process {
+	t.Helper()
+	p := launch(t, at, name, pkg, dir, args...)
+	t.Cleanup(p.end)
+	return p
+}
+
+// launch starts a process that the caller has to end.
+func launch(t testing.TB, at Place, name, pkg, dir string, args ...string) *process {
 	t.Helper()
 	p := &process{t: t, name: name, out: &output{}, done: make(chan struct{})}
 	p.cmd = exec.Command(Program(t, name, pkg), args...)
@@ -79,13 +88,15 @@ func start(t testing.TB, at Place, name, pkg, dir string, args ...string) *proce
 		p.cmd.Wait()
 		close(p.done)
 	}()
-	t.Cleanup(func() {
-		p.kill()
-		if t.Failed() {
-			t.Logf("%s said:\n%s", name, p.out)
-		}
-	})
 	return p
+}
+
+// end kills the process, and shows its output if the test has failed.
+func (p *process) end() {
+	p.kill()
+	if p.t.Failed() {
+		p.t.Logf("%s said:\n%s", p.name, p.out)
+	}
 }
 
 // kill kills the process and its children, and waits for its end.
