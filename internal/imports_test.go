@@ -77,7 +77,7 @@ var forbidden = map[string]struct {
 	"plugin":                                {"one static binary", nil},
 	"os/exec":                               {"internal/util/process starts processes, with limits; only tests start their own", []string{"internal/util/process"}},
 	"github.com/stretchr/testify":           {"standard testing and go-cmp", nil},
-	"github.com/miekg/dns":                  {"internal/rota and internal/cluster need no DNS library", []string{"internal/probe", "internal/provider", "internal/witness", "internal/nameserver", "internal/discover", "internal/config", "internal/provider", "internal/node", "internal/demo", "internal/util/dnsclient", "cmd/rota"}},
+	"github.com/miekg/dns":                  {"internal/rota and internal/cluster need no DNS library", []string{"internal/probe", "internal/provider", "internal/witness", "internal/nameserver", "internal/discover", "internal/config", "internal/provider", "internal/node", "internal/demo", "internal/util/dnsclient", "internal/util/zoneread", "cmd/rota"}},
 	"github.com/hashicorp/raft":             {"only internal/cluster uses raft", []string{"internal/cluster"}},
 	"github.com/spf13/cobra":                {"only cmd/rota has a command line", []string{"cmd/rota"}},
 	"go.yaml.in/yaml/v4":                    {"internal/config reads YAML, cmd/rota prints it, internal/migrate reads that of other programs, and a mock publisher has its zones in a YAML file", []string{"internal/config", "internal/migrate", "internal/provider/mock", "cmd/rota"}},

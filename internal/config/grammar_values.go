@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/util/zoneread"
 )
 
 // day is the longest unit a duration knows.
@@ -127,7 +128,7 @@ func parseInteger(s string, from, to int64) (int64, error) {
 }
 
 // maxTTL is the largest TTL (RFC 2181 §8).
-const maxTTL = math.MaxInt32
+const maxTTL = zoneread.MaxTTL
 
 // parseTTL reads a duration of whole seconds, or seconds as a bare number, as zone files have them.
 func parseTTL(s string) (uint32, error) {
@@ -137,7 +138,7 @@ func parseTTL(s string) (uint32, error) {
 	}
 	d, err := parseDuration(s)
 	if err != nil {
-		if seconds, err := zoneTTL(s); err == nil {
+		if seconds, err := zoneread.ParseTTL(s); err == nil {
 			return 0, fmt.Errorf("%q is no TTL here, only in a zone file: write %s", s, formatDuration(time.Duration(seconds)*time.Second))
 		}
 	}

@@ -1,15 +1,9 @@
 package config
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
 	"path/filepath"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -20,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/textfile"
 	"github.com/rota-dns/rota/internal/util/zonelex"
+	"github.com/rota-dns/rota/internal/util/zoneread"
 )
 
 // staticRecords reads the records of a zone: text in the configuration, or a zone file.
@@ -83,11 +78,9 @@ const (
 
 // zoneReader reads the records of a zone one entry at a time, so that every error is found and every record has its place.
 type zoneReader struct {
-	b      *zoneBuilder
-	z      *zone
-	origin rota.Name
-	owner  string // of the record before; empty: there is none
-	ttl    zoneDefaultTTL
+	zoneread.Reader
+	b *zoneBuilder
+	z *zone
 
 	counting  bool     // it only counts what is repeated, and parses no record
 	wrong     int      // entries that cannot be read
@@ -126,13 +119,13 @@ func (x zoneRepeats) tooMany() bool {
 // readZone reads the records of a zone, whose text is named at a place. It counts them first: eight short files that each include the next one ten times would
 // take hours.
 func (b *zoneBuilder) readZone(z *zone, text *zoneText, at syntax.Place) {
-	(&zoneReader{b: b, z: z, origin: z.Name, counting: true}).read(text, at)
+	start := zoneread.Reader{Origin: string(z.Name), TTL: zoneread.DefaultTTL{Value: z.TTL, Fixed: z.node.Has("ttl")}}
+	(&zoneReader{Reader: start, b: b, z: z, counting: true}).read(text, at)
 	if b.repeats.tooMany() {
 		z.unread = true
 		return
 	}
-	r := &zoneReader{b: b, z: z, origin: z.Name, isFile: text.at(1).File != at.File}
-	r.ttl = zoneDefaultTTL{value: z.TTL, said: z.node.Has("ttl")}
+	r := &zoneReader{Reader: start, b: b, z: z, isFile: text.at(1).File != at.File}
 	r.read(text, at)
 	r.reportForeign()
 	if r.wrong > maxZoneProblems {
@@ -211,59 +204,55 @@ func (r *zoneReader) read(text *zoneText, named syntax.Place) {
 	}
 	text.counted = true
 	for _, e := range text.entries {
-		if r.counting && (e.Text[0] != '$' || r.b.repeats.tooMany()) {
+		if r.counting && (!zoneread.IsDirective(e) || r.b.repeats.tooMany()) {
+			continue
+		}
+		if line, err := zoneread.CheckPairs(e); err != nil {
+			r.fail(text.at(line), "", "%v", err)
 			continue
 		}
 		switch at := text.at(e.Line); {
-		case e.Unmatched == ')':
-			r.fail(text.at(e.UnmatchedLine), "", "a parenthesis that ends here was never opened")
-		case e.Unmatched != 0:
-			r.fail(at, "", "a parenthesis or quote that starts here is never closed")
 		case len(e.Text) > maxZoneEntry:
 			r.fail(at, "", "a record of more than %d KiB is not read", maxZoneEntry>>10)
-		case e.Text[0] == '$':
-			r.directive(e.Text, at)
+		case zoneread.IsDirective(e):
+			r.directive(e.Words(), at)
 		default:
-			r.record(strings.TrimSuffix(e.Text, "\n"), at)
+			r.record(e, at)
 		}
 	}
 }
 
 // directive follows a line that begins with $.
-func (r *zoneReader) directive(text string, at syntax.Place) {
-	words := zonelex.Fields(text)
-	argument := ""
-	if len(words) > 1 {
-		argument = strings.Trim(words[1], `"`)
-	}
-	switch name := strings.ToUpper(words[0]); {
-	case name != "$ORIGIN" && name != "$TTL" && name != "$INCLUDE" && name != "$GENERATE":
-		r.fail(at, "", "%s is no directive: want $ORIGIN, $TTL, $INCLUDE or $GENERATE", short(words[0]))
-	case argument == "":
-		r.fail(at, "", "%s has no value", name)
-	case name == "$ORIGIN":
-		origin, err := relative(argument, r.origin)
-		if err != nil {
-			r.fail(at, "", "%v", err)
-			return
-		}
-		r.origin = origin
-	case name == "$TTL":
-		ttl, err := zoneTTL(argument)
-		if err != nil {
-			r.fail(at, "", "%v", err)
-			return
-		}
-		r.ttl.value, r.ttl.said = ttl, true
-	case name == "$INCLUDE":
-		r.include(argument, words[2:], at)
+func (r *zoneReader) directive(words []zonelex.Word, at syntax.Place) {
+	origin := r.Origin
+	d, err := r.Follow(words)
+	switch {
+	case err != nil:
+	case d.Name == "":
+		r.Origin, err = checkedName(r.Origin, origin)
+	case d.Name == zoneread.Include:
+		r.include(d.Value(), d.Arguments[1:], at)
+	case d.Name == zoneread.Generate:
+		r.generate(d.Arguments, at)
 	default:
-		r.generate(words[1:], at)
+		err = d.Unknown()
+	}
+	if err != nil {
+		r.fail(at, "", "%v", err)
 	}
 }
 
+// checkedName returns a name as the configuration spells it. If the name is invalid, it returns the previous name.
+func checkedName(name, previous string) (string, error) {
+	n, err := parseName(name)
+	if err != nil {
+		return previous, err
+	}
+	return string(n), nil
+}
+
 // include reads another file. Its origin and its last owner end with it (RFC 1035 §5.1).
-func (r *zoneReader) include(path string, origin []string, at syntax.Place) {
+func (r *zoneReader) include(path string, origin []zonelex.Word, at syntax.Place) {
 	if !filepath.IsLocal(path) {
 		r.fail(at, "write a path below the folder of this file", "$INCLUDE %s: only files in the folder of the zone file are read", short(path))
 		return
@@ -287,340 +276,85 @@ func (r *zoneReader) include(path string, origin []string, at syntax.Place) {
 	if text == nil {
 		return
 	}
-	before, owner := r.origin, r.owner
+	before, owner := r.Origin, r.Owner
 	if len(origin) > 0 {
-		name, err := relative(origin[0], r.origin)
+		name, err := r.Absolute(origin[0].Raw)
+		if err == nil {
+			r.Origin, err = checkedName(name, before)
+		}
 		if err != nil {
 			r.fail(at, "", "%v", err)
 			return
 		}
-		r.origin = name
 	}
 	r.included = append(r.included, path)
 	r.read(text, at)
 	r.included = r.included[:len(r.included)-1]
-	r.origin, r.owner = before, owner
+	r.Origin, r.Owner = before, owner
 }
 
-// record reads one record.
-func (r *zoneReader) record(text string, at syntax.Place) {
-	if text[0] == ' ' || text[0] == '\t' {
-		if r.owner == "" {
-			r.fail(at, "begin it with a name, or with @ for the zone", "a record that begins with a space belongs to the one before, and there is none")
-			return
-		}
-		text = r.owner + text
-	} else {
-		name, err := relative(zonelex.Fields(text)[0], r.origin)
-		if err != nil {
-			r.fail(at, "", "%v", err)
-			return
-		}
-		r.owner = string(name)
+// record reads the record of an entry.
+func (r *zoneReader) record(e zonelex.Entry, at syntax.Place) {
+	x, err := r.Split(e.Words(), zoneread.HasOwner(e))
+	switch {
+	case errors.Is(err, zoneread.ErrNoOwner):
+		r.fail(at, "begin it with a name, or with @ for the zone", "%v", err)
+	case err != nil:
+		r.fail(at, "", "%v", err)
+	case r.add(x, at):
+		r.b.WarnOfLookalikes(at, strings.TrimSuffix(e.Text, "\n"), true)
 	}
-	form := formOf(text)
+}
+
+// add adds a record to the zone, and reports whether the record could be parsed.
+func (r *zoneReader) add(x zoneread.Record, at syntax.Place) bool {
+	owner, err := parseName(x.Owner)
+	if err != nil {
+		r.fail(at, "", "%v", err)
+		return false
+	}
 	inFile := r.isFile || len(r.included) > 0
-	isForeign := inFile && !rota.Name(r.owner).In(r.z.Name)
-	if !isForeign && r.z.refusesType(r.b.Report, at, dns.StringToType[form.typ]) {
-		return
+	isForeign := inFile && !owner.In(r.z.Name)
+	if !isForeign && r.z.refusesType(r.b.Report, at, dns.StringToType[x.TypeName()]) {
+		return false
 	}
-	text, err := form.forParser(text)
+	rr, err := r.Parse(x)
+	switch {
+	case err != nil:
+		r.fail(at, "", "%v", err)
+	case isForeign:
+		r.foreign = append(r.foreign, record{rr: rr, at: at})
+	default:
+		addZoneRecord(r.b.Report, r.z, rr, at)
+	}
+	return err == nil
+}
+
+// generate adds the records of $GENERATE.
+func (r *zoneReader) generate(arguments []zonelex.Word, at syntax.Place) {
+	g, err := zoneread.ParseRange(arguments)
 	if err != nil {
 		r.fail(at, "", "%v", err)
 		return
 	}
-	p := dns.NewZoneParser(strings.NewReader(text+"\n"), string(r.origin), "")
-	p.SetDefaultTTL(r.ttl.value)
-	rr, ok := p.Next()
-	if err := p.Err(); err != nil || !ok {
-		message := "no record"
-		if err != nil {
-			message = strings.TrimPrefix(parserPosition.ReplaceAllString(err.Error(), ""), "dns: ")
-		}
-		r.fail(at, "", "%s", message)
-		return
-	}
-	r.b.WarnOfLookalikes(at, text, true)
-	r.ttl.of(rr, form.hasTTL)
-	if isForeign {
-		r.foreign = append(r.foreign, record{rr: rr, at: at})
-		return
-	}
-	addZoneRecord(r.b.Report, r.z, rr, at)
-}
-
-// zoneDefaultTTL decides the TTL of records that state none.
-type zoneDefaultTTL struct {
-	value uint32
-	said  bool // by $TTL, or by the key ttl of the zone, so other records do not change it
-	whole bool // the text has an SOA, so it is a whole zone file, which says its TTLs itself
-}
-
-// of learns from a record. Without $TTL the TTL of a record holds for the next ones (RFC 1035 §5.1), and if the SOA states none, its minimum holds for all, as
-// with BIND.
-func (d *zoneDefaultTTL) of(rr dns.RR, stated bool) {
-	soa, isSOA := rr.(*dns.SOA)
-	d.whole = d.whole || isSOA
-	switch {
-	case d.said || !d.whole:
-	case stated:
-		d.value = rr.Header().Ttl
-	case isSOA:
-		d.value, d.said = soa.Minttl, true
-		soa.Hdr.Ttl = soa.Minttl
-	}
-}
-
-// generate writes a record for each number of a range, as BIND does: $GENERATE FIRST-LAST[/STEP] OWNER [TTL] [CLASS] TYPE DATA.
-func (r *zoneReader) generate(words []string, at syntax.Place) {
-	m := generateRange.FindStringSubmatch(words[0])
-	if m == nil || len(words) < 4 {
-		r.fail(at, "", "$GENERATE: want FIRST-LAST[/STEP] OWNER TYPE DATA")
-		return
-	}
-	first, errFirst := strconv.ParseInt(m[1], 10, 32)
-	last, errLast := strconv.ParseInt(m[2], 10, 32)
-	step := int64(1)
-	if m[3] != "" {
-		step, _ = strconv.ParseInt(m[3], 10, 32)
-	}
-	if errFirst != nil || errLast != nil || first > last || step < 1 {
-		r.fail(at, "", "$GENERATE %s is no range", short(words[0]))
-		return
-	}
-	count := (last-first)/step + 1
-	if r.generated += count; r.generated > maxZoneGenerated {
+	if r.generated += g.Count(); r.generated > maxZoneGenerated {
 		r.fail(at, "generate fewer", "$GENERATE makes %d records, and a zone may have %d of them", r.generated, maxZoneGenerated)
 		return
 	}
-	owner, pattern := r.owner, strings.Join(words[1:], " ")
-	if strings.Count(pattern, `"`) == 2 && strings.HasSuffix(pattern, `"`) { // quotes around all of the data
-		pattern = strings.ReplaceAll(pattern, `"`, "")
-	}
 	if r.counting {
-		longest, _ := numbered(pattern, last)
-		r.repeat(at, count, count*int64(len(longest)))
+		r.repeat(at, g.Count(), g.Size())
 		return
 	}
-	for i := first; i <= last; i += step {
-		text, err := numbered(pattern, i)
+	r.b.WarnOfLookalikes(at, strings.Join(zoneread.Texts(arguments), " "), true)
+	for x, err := range r.Records(g) {
 		if err != nil {
-			r.fail(at, "", "$GENERATE: %v", err)
+			r.fail(at, "", "%v", err)
 			return
 		}
-		wrong := r.wrong
-		r.record(text, at)
-		if r.wrong > wrong {
-			break // the others have the same fault
+		if !r.add(x, at) {
+			return // The other records have the same fault.
 		}
 	}
-	r.owner = owner
-}
-
-var (
-	generateRange = regexp.MustCompile(`^(\d+)-(\d+)(?:/(\d+))?$`)
-	generateField = regexp.MustCompile(`\\.|\$\$|\$\{(-?\d+)(?:,(\d+)(?:,([doxXnN]))?)?\}|\$`)
-)
-
-// numbered puts a number in the place of each $ and ${OFFSET,WIDTH,BASE}. The bases n and N write reversed hexadecimal digits with dots between.
-func numbered(pattern string, n int64) (string, error) {
-	var failed error
-	out := generateField.ReplaceAllStringFunc(pattern, func(field string) string {
-		switch {
-		case field == `\$` || field == "$$":
-			return "$"
-		case field[0] == '\\':
-			return field
-		}
-		m := generateField.FindStringSubmatch(field)
-		offset, _ := strconv.ParseInt(m[1], 10, 32)
-		width, _ := strconv.Atoi(m[2])
-		v := n + offset
-		if v < 0 || width > 255 {
-			failed = fmt.Errorf("%s gives %d, want 0 or more, and at most 255 digits", field, v)
-			return ""
-		}
-		switch m[3] {
-		case "o":
-			return fmt.Sprintf("%0*o", width, v)
-		case "x":
-			return fmt.Sprintf("%0*x", width, v)
-		case "X":
-			return fmt.Sprintf("%0*X", width, v)
-		case "n", "N":
-			text := reversedDigits(v, width)
-			if m[3] == "N" {
-				text = strings.ToUpper(text)
-			}
-			return text
-		}
-		return fmt.Sprintf("%0*d", width, v)
-	})
-	return out, failed
-}
-
-// reversedDigits returns hexadecimal digits, the last one first, with dots between, as for names below ip6.arpa. The dots count for the width, so one may be at the
-// end.
-func reversedDigits(v int64, width int) string {
-	var b strings.Builder
-	for {
-		b.WriteString(strconv.FormatInt(v&0xf, 16))
-		if v >>= 4; v == 0 && b.Len() >= width {
-			return b.String()
-		}
-		if b.WriteByte('.'); v == 0 && b.Len() >= width {
-			return b.String()
-		}
-	}
-}
-
-// parserPosition is what the zone parser appends to its errors; it counts lines that it was not given here.
-var parserPosition = regexp.MustCompile(` at line: \d+:\d+$`)
-
-// relative makes a name of a zone file absolute.
-func relative(s string, origin rota.Name) (rota.Name, error) {
-	switch {
-	case s == "@":
-		return origin, nil
-	case strings.HasSuffix(s, ".") && !strings.HasSuffix(s, `\.`):
-		return parseName(s)
-	case origin == ".":
-		return parseName(s + ".")
-	}
-	return parseName(s + "." + string(origin))
-}
-
-// zoneTTL reads a TTL as zone files write it: seconds, or with BIND's units.
-func zoneTTL(s string) (uint32, error) {
-	total, digits := uint64(0), uint64(0)
-	some := false
-	for _, r := range strings.ToLower(s) {
-		unit := map[rune]uint64{'s': 1, 'm': 60, 'h': 3600, 'd': 86400, 'w': 604800}[r]
-		switch {
-		case r >= '0' && r <= '9' && digits <= maxTTL:
-			digits, some = digits*10+uint64(r-'0'), true
-		case unit > 0 && some && total <= maxTTL:
-			total, digits, some = total+digits*unit, 0, false
-		default:
-			return 0, fmt.Errorf("%q is no TTL", s)
-		}
-	}
-	total += digits
-	if total > maxTTL || s == "" {
-		return 0, fmt.Errorf("%q is no TTL: want 0 to %d seconds", s, maxTTL)
-	}
-	return uint32(total), nil
-}
-
-// recordForm is how a record is written.
-type recordForm struct {
-	hasTTL bool
-	head   []string // the owner, with TTL and class
-	typ    string   // in capitals
-	data   []string
-}
-
-// formOf looks at a record that begins with its owner. TTL and class may have either order.
-func formOf(text string) recordForm {
-	words := zonelex.Fields(text)
-	f := recordForm{head: words[:min(1, len(words))]}
-	for i := 1; i < len(words); i++ {
-		w := strings.ToUpper(words[i])
-		_, class := dns.StringToClass[w]
-		switch {
-		case w[0] >= '0' && w[0] <= '9':
-			f.hasTTL = true
-		case !class && !strings.HasPrefix(w, "CLASS"):
-			f.typ, f.data = w, words[i+1:]
-			return f
-		}
-		f.head = words[:i+1]
-	}
-	return f
-}
-
-// forParser returns the text in a form that the DNS library reads: it wants minutes and seconds in LOC, takes no
-// quotes in GPOS, and does not know NSAP and WKS.
-func (f recordForm) forParser(text string) (string, error) {
-	data := f.data
-	if len(data) == 0 && f.typ != "APL" { // the library would accept it as part of an update; only APL may be empty (RFC 3123 §4)
-		return "", errors.New("the record is incomplete: want a name, a type and data")
-	}
-	var err error
-	switch f.typ {
-	case "LOC":
-		data = wholeLocation(data)
-	case "GPOS":
-		data = strings.Fields(strings.ReplaceAll(strings.Join(data, " "), `"`, ""))
-	case "WKS":
-		data, err = wellKnownServices(data)
-		f.typ = "TYPE11"
-	case "NSAP":
-		raw, notHex := hex.DecodeString(strings.NewReplacer(".", "", "0x", "", "0X", "").Replace(strings.Join(data, "")))
-		if notHex != nil || len(raw) == 0 {
-			return "", errors.New("NSAP wants hexadecimal digits after 0x (RFC 1706 §7)")
-		}
-		f.typ, data = "TYPE22", []string{`\#`, strconv.Itoa(len(raw)), hex.EncodeToString(raw)}
-	default:
-		if _, known := dns.StringToType[f.typ]; !known && !strings.HasPrefix(f.typ, "TYPE") {
-			return "", fmt.Errorf("%s is no type of a record that is known here; write it with its number, as TYPE65280 \\# 2 0a0b (RFC 3597)", short(f.typ))
-		}
-		return text, nil
-	}
-	return strings.Join(slices.Concat(f.head, []string{f.typ}, data), " "), err
-}
-
-// wholeLocation adds the minutes and seconds that may be missing (RFC 1876 §3).
-func wholeLocation(data []string) []string {
-	var out []string
-	parts := 0
-	for i, w := range data {
-		if strings.Contains("NSEW", strings.ToUpper(w)) {
-			for ; parts < 3; parts++ {
-				out = append(out, "0")
-			}
-			parts = -1
-			if out = append(out, strings.ToUpper(w)); strings.Contains("EW", strings.ToUpper(w)) {
-				return append(out, data[i+1:]...)
-			}
-		} else {
-			out = append(out, w)
-		}
-		parts++
-	}
-	return out
-}
-
-// wellKnownServices returns the data of a WKS record, an address with a protocol and its ports (RFC 1035 §3.4.2), in the form of RFC 3597.
-func wellKnownServices(data []string) ([]string, error) {
-	if len(data) < 2 {
-		return nil, fmt.Errorf("WKS wants an address, a protocol and ports")
-	}
-	a, err := netip.ParseAddr(data[0])
-	if err != nil || !a.Is4() {
-		return nil, fmt.Errorf("WKS %s: want an IPv4 address", short(data[0]))
-	}
-	protocol := map[string]uint8{"tcp": 6, "6": 6, "udp": 17, "17": 17}[strings.ToLower(data[1])]
-	if protocol == 0 {
-		return nil, fmt.Errorf("WKS %s: want tcp or udp", short(data[1]))
-	}
-	var ports []byte
-	for _, w := range data[2:] {
-		port, err := strconv.ParseUint(w, 10, 16)
-		if err != nil {
-			known, unknown := net.LookupPort(map[uint8]string{6: "tcp", 17: "udp"}[protocol], strings.ToLower(w))
-			if unknown != nil {
-				return nil, fmt.Errorf("WKS: %s is no port and no service that this machine knows", short(w))
-			}
-			port = uint64(known)
-		}
-		if i := int(port / 8); i >= len(ports) {
-			ports = append(ports, make([]byte, i+1-len(ports))...)
-		}
-		ports[port/8] |= 0x80 >> (port % 8)
-	}
-	raw := slices.Concat(a.AsSlice(), []byte{protocol}, ports)
-	return []string{`\#`, strconv.Itoa(len(raw)), hex.EncodeToString(raw)}, nil
 }
 
 // zoneBytes makes text of a zone file that is not UTF-8. DNS data has bytes, not letters, so a byte in a quoted text becomes \DDD, as BIND writes it. In

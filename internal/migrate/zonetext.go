@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/util/zonelex"
+	"github.com/rota-dns/rota/internal/util/zoneread"
 )
 
 // gdnsdZone is a zone file of gdnsd: static records, and those that a plugin answers.
@@ -37,14 +38,10 @@ func (r dynamicRecord) source() string { return r.plugin + "!" + r.resource }
 // zoneEntries returns the records and directives of a zone file.
 func (s *source) zoneEntries() (out []zonelex.Entry, err error) {
 	for e := range zonelex.Entries(s.text) {
-		switch {
-		case e.Unmatched == '"':
-			return nil, s.errorf(e.UnmatchedLine, "the quote that opens here is not closed")
-		case e.Unmatched == '(':
-			return nil, s.errorf(e.UnmatchedLine, "the parenthesis that opens here is not closed")
-		case e.Unmatched == ')':
-			return nil, s.errorf(e.UnmatchedLine, "this ) has no partner")
-		case !e.Blank:
+		if line, err := zoneread.CheckPairs(e); err != nil {
+			return nil, s.errorf(line, "%v", err)
+		}
+		if !e.Blank {
 			out = append(out, e)
 		}
 	}
@@ -53,8 +50,8 @@ func (s *source) zoneEntries() (out []zonelex.Entry, err error) {
 
 // zoneReader reads a zone file with those that it includes.
 type zoneReader struct {
+	in      zoneread.Reader
 	zone    *gdnsdZone
-	owner   string            // of the record before, with the last dot
 	origin  string            // that the written records are relative to
 	ttl     int               // that the written records have by default
 	dynamic map[string]string // kinds of the dynamic records
@@ -68,7 +65,8 @@ func (s *source) gdnsdZone(ttl int) (*gdnsdZone, error) {
 		return nil, s.errorf(0, "the name of the file is not that of a zone; gdnsd wants a name such as example.org")
 	}
 	r := &zoneReader{zone: &gdnsdZone{name: name, ttl: -1}, origin: name + ".", dynamic: map[string]string{}}
-	if err := r.read(s, name+".", ttl); err != nil {
+	r.in.TTL.Fix(uint32(ttl))
+	if err := r.read(s, name+"."); err != nil {
 		return nil, err
 	}
 	if r.zone.ttl < 0 {
@@ -77,7 +75,8 @@ func (s *source) gdnsdZone(ttl int) (*gdnsdZone, error) {
 	return r.zone, nil
 }
 
-func (r *zoneReader) read(s *source, first string, ttl int) error {
+// read reads a file that begins with this origin. Its $ORIGIN and $TTL end with it.
+func (r *zoneReader) read(s *source, origin string) error {
 	if r.files++; r.files > maxIncludes {
 		return s.errorf(0, "more than %d files: they include each other", maxIncludes)
 	}
@@ -85,95 +84,89 @@ func (r *zoneReader) read(s *source, first string, ttl int) error {
 	if err != nil {
 		return err
 	}
-	origin := first
+	outer := r.in
+	defer func() { r.in.Origin, r.in.TTL = outer.Origin, outer.TTL }()
+	r.in.Origin = origin
 	for _, e := range entries {
 		words := e.Words()
 		for i, w := range words { // @Z is the zone, and @F the first origin of this file
-			for end, name := range map[string]string{"@Z": r.zone.name + ".", "@F": first} {
+			for end, name := range map[string]string{"@Z": r.zone.name + ".", "@F": origin} {
 				if rest, found := strings.CutSuffix(w.Raw, end); found && (rest == "" || strings.HasSuffix(rest, ".")) {
 					words[i].Raw = rest + name
 				}
 			}
 		}
-		at := words[0]
-		directive := strings.ToUpper(at.Raw)
-		if strings.HasPrefix(directive, "$") && len(words) < 2 {
-			return s.errorf(at.Line, "%s wants a value", directive)
+		if words[0].Raw[0] == '$' {
+			err = r.directive(s, words)
+		} else {
+			err = r.record(s, words, zoneread.HasOwner(e))
 		}
-		switch directive {
-		case "$ORIGIN":
-			origin = absoluteName(words[1].Raw, origin)
-		case "$TTL":
-			if ttl, err = zoneSeconds(words[1].Raw); err != nil {
-				return s.errorf(at.Line, "%v", err)
-			}
-		case "$INCLUDE":
-			name, inner := strings.Trim(words[1].Raw, `"`), origin
-			if len(words) > 2 {
-				inner = absoluteName(words[2].Raw, origin)
-			}
-			if !path.IsAbs(name) {
-				name = path.Join(path.Dir(s.name), name)
-			}
-			file, err := s.file(name)
-			if err != nil {
-				return s.errorf(at.Line, "$INCLUDE: %v", err)
-			}
-			if err := r.read(file, inner, ttl); err != nil {
-				return err
-			}
-		case "$ADDR_LIMIT_V4", "$ADDR_LIMIT_V6":
-			r.zone.limited = true
-		default:
-			if at.Raw[0] == '$' {
-				return s.errorf(at.Line, "gdnsd has no directive %s", at.Raw)
-			}
-			hasOwner := e.Text[0] != ' ' && e.Text[0] != '\t'
-			if err := r.record(s, words, hasOwner, origin, ttl); err != nil {
-				return err
-			}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func (r *zoneReader) record(s *source, words []zonelex.Word, hasOwner bool, origin string, ttl int) error {
+func (r *zoneReader) directive(s *source, words []zonelex.Word) error {
 	line := words[0].Line
-	if hasOwner {
-		r.owner = absoluteName(words[0].Raw, origin)
-		words = words[1:]
+	d, err := r.in.Follow(words)
+	if err != nil {
+		return s.errorf(line, "%v", err)
 	}
-	if r.owner == "" {
-		return s.errorf(line, "a record that begins with a blank belongs to the name before, and there is none")
+	switch d.Name {
+	case "":
+	case zoneread.Include:
+		return r.include(s, d, line)
+	case "$ADDR_LIMIT_V4", "$ADDR_LIMIT_V6":
+		r.zone.limited = true
+	default:
+		return s.errorf(line, "gdnsd has no directive %s", words[0].Raw)
 	}
-	given := ""
-	for len(words) > 0 {
-		if text := words[0].Raw; '0' <= text[0] && text[0] <= '9' {
-			given = text
-		} else if !strings.EqualFold(text, "IN") {
-			break
+	return nil
+}
+
+func (r *zoneReader) include(s *source, d zoneread.Directive, line int) (err error) {
+	origin := r.in.Origin
+	if len(d.Arguments) > 1 {
+		if origin, err = r.in.Absolute(d.Arguments[1].Raw); err != nil {
+			return s.errorf(line, "$INCLUDE: %v", err)
 		}
-		words = words[1:]
 	}
-	if len(words) < 2 {
-		return s.errorf(line, "this is no record: want NAME TTL TYPE DATA")
+	name := d.Value()
+	if !path.IsAbs(name) {
+		name = path.Join(path.Dir(s.name), name)
 	}
-	if !strings.HasSuffix("."+strings.ToLower(r.owner), "."+r.zone.name+".") {
-		r.zone.foreign = append(r.zone.foreign, strings.TrimSuffix(r.owner, "."))
+	file, err := s.file(name)
+	if err != nil {
+		return s.errorf(line, "$INCLUDE: %v", err)
+	}
+	return r.read(file, origin)
+}
+
+func (r *zoneReader) record(s *source, words []zonelex.Word, hasOwner bool) error {
+	line := words[0].Line
+	x, err := r.in.Split(words, hasOwner)
+	if err != nil {
+		return s.errorf(line, "%v", err)
+	}
+	origin, ttl := r.in.Origin, int(r.in.TTL.Value)
+	if !strings.HasSuffix("."+strings.ToLower(x.Owner), "."+r.zone.name+".") {
+		r.zone.foreign = append(r.zone.foreign, strings.TrimSuffix(x.Owner, "."))
 		return nil
 	}
-	kind := strings.ToUpper(words[0].Raw)
+	kind := x.TypeName()
 	if kind == "DYNA" || kind == "DYNC" {
-		return r.dynamicRecord(s, words, given, ttl)
+		return r.dynamicRecord(s, x, ttl)
 	}
-	if given != "" {
-		if _, err := zoneSeconds(given); err != nil {
+	if x.TTL != "" {
+		if _, err := zoneSeconds(x.TTL); err != nil {
 			return s.errorf(line, "%v", err)
 		}
 	}
 	if kind == "SOA" {
 		r.zone.ttl = ttl
-		if err := s.wrapSerial(words); err != nil {
+		if err := s.wrapSerial(x); err != nil {
 			return err
 		}
 	}
@@ -185,21 +178,27 @@ func (r *zoneReader) record(s *source, words []zonelex.Word, hasOwner bool, orig
 		r.origin = origin
 		r.zone.static = append(r.zone.static, "$ORIGIN "+origin)
 	}
-	parts := []string{shortName(r.owner, origin)}
-	if given != "" {
-		parts = append(parts, given)
+	parts := []string{shortName(x.Owner, origin)}
+	if x.TTL != "" {
+		parts = append(parts, x.TTL)
 	}
-	for _, w := range words {
+	for _, head := range x.Head {
+		if head.Raw != x.TTL && !strings.EqualFold(head.Raw, "IN") {
+			return s.errorf(line, "gdnsd has only the class IN, not %s", plainZoneText(head.Raw))
+		}
+	}
+	parts = append(parts, plainZoneText(x.Type.Raw))
+	for _, w := range x.Data {
 		parts = append(parts, plainZoneText(w.Raw))
 	}
 	r.zone.static = append(r.zone.static, strings.Join(parts, " "))
 	return nil
 }
 
-func (r *zoneReader) dynamicRecord(s *source, words []zonelex.Word, given string, ttl int) error {
-	line := words[0].Line
-	d := dynamicRecord{file: s, line: line, name: strings.ToLower(strings.TrimSuffix(r.owner, ".")), kind: strings.ToUpper(words[0].Raw), most: ttl}
-	most, least, both := strings.Cut(given, "/")
+func (r *zoneReader) dynamicRecord(s *source, x zoneread.Record, ttl int) error {
+	line := x.Type.Line
+	d := dynamicRecord{file: s, line: line, name: strings.ToLower(strings.TrimSuffix(x.Owner, ".")), kind: x.TypeName(), most: ttl}
+	most, least, both := strings.Cut(x.TTL, "/")
 	var err error
 	if most != "" {
 		if d.most, err = zoneSeconds(most); err != nil {
@@ -215,20 +214,19 @@ func (r *zoneReader) dynamicRecord(s *source, words []zonelex.Word, given string
 		return s.errorf(line, "%s has two dynamic records", d.name)
 	}
 	r.dynamic[d.name] = d.kind
-	d.plugin, d.resource, _ = strings.Cut(strings.Trim(words[1].Raw, `"`), "!")
+	d.plugin, d.resource, _ = strings.Cut(strings.Trim(x.Data[0].Raw, `"`), "!")
 	r.zone.dynamic = append(r.zone.dynamic, d)
 	return nil
 }
 
 // wrapSerial gives a SOA record the serial that gdnsd answers with. gdnsd reads a number of 64 bits with the unit of a TTL, and keeps the lower 32 bits.
-func (s *source) wrapSerial(soa []zonelex.Word) error {
-	const position = 3 // after the type and two names
-	if len(soa) <= position {
-		return s.errorf(soa[0].Line, "this SOA record has no serial")
+func (s *source) wrapSerial(soa zoneread.Record) error {
+	if len(soa.Data) <= zoneread.SerialPosition {
+		return s.errorf(soa.Type.Line, "this SOA record has no serial")
 	}
-	w := &soa[position]
-	digits, unit := w.Raw, int64(1)
-	if u := zoneUnits[digits[len(digits)-1]|0x20]; u > 0 {
+	w := &soa.Data[zoneread.SerialPosition]
+	digits, unit := w.Raw, uint64(1)
+	if u := zoneread.Units[rune(digits[len(digits)-1]|0x20)]; u > 0 {
 		digits, unit = digits[:len(digits)-1], u
 	}
 	n, err := strconv.ParseUint(digits, 10, 64)
@@ -239,43 +237,12 @@ func (s *source) wrapSerial(soa []zonelex.Word) error {
 	return nil
 }
 
-var zoneUnits = map[byte]int64{'s': 1, 'm': 60, 'h': 3600, 'd': 86400, 'w': 604800}
-
-// zoneSeconds reads a TTL: seconds, or with units as in 1h30m.
 func zoneSeconds(text string) (int, error) {
-	total, from := int64(0), 0
-	for i := 0; i <= len(text); i++ {
-		if i < len(text) && '0' <= text[i] && text[i] <= '9' {
-			continue
-		}
-		n, err := strconv.ParseInt(text[from:i], 10, 32)
-		if from == i && i == len(text) && i > 0 {
-			break // the text ends with a unit
-		}
-		unit := int64(1)
-		if i < len(text) {
-			unit = zoneUnits[text[i]|0x20]
-		}
-		if total += n * unit; err != nil || unit == 0 || total > 1<<31-1 {
-			return 0, fmt.Errorf("%q is not a TTL, such as 300 or 5m", text)
-		}
-		from = i + 1
-	}
-	return int(total), nil
+	ttl, err := zoneread.ParseTTL(text)
+	return int(ttl), err
 }
 
-// absoluteName adds the origin to a name without a last dot.
-func absoluteName(name, origin string) string {
-	switch {
-	case name == "@":
-		return origin
-	case strings.HasSuffix(name, "."):
-		return name
-	}
-	return name + "." + origin
-}
-
-// shortName is the opposite of absoluteName.
+// shortName makes a name relative to the origin, if it lies below the origin.
 func shortName(name, origin string) string {
 	if name == origin {
 		return "@"

@@ -46,12 +46,6 @@ func (e Entry) Words() (words []Word) {
 	return words
 }
 
-// Fields returns the words of the first entry of a text, without their places.
-func Fields(text string) (words []string) {
-	scan(text, 1, func(w Word) { words = append(words, w.Raw) })
-	return words
-}
-
 // scan returns the first entry of a text that begins in the given line, and passes its words to found.
 func scan(text string, line int, found func(Word)) Entry {
 	e := Entry{Text: text, Line: line, Blank: true}
