@@ -58,7 +58,7 @@ bench: ## every benchmark, COUNT=1 times, with allocations
 	./scripts/bench $(COUNT)
 
 bench-publish: ## a site of 10,000 services dies, and one verdict: until BIND, Knot and PowerDNS have it
-	$(TEST) ./internal/publish -run='^$$' -bench='Change10000|OnWire' -benchmem -benchtime=5x -count=$(COUNT)
+	$(TEST) ./internal/publish -run='^$$' -bench='Change10000|Zones1000|OnWire' -benchmem -benchtime=5x -count=$(COUNT)
 
 bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program that only returns packets, on one and two processors, by place, signed, and for each kind of question (as root, 15 minutes)
 	$(TEST) ./test/bench/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority

@@ -539,7 +539,7 @@ func publisherTable(b []byte, now time.Time) (*view.Table, error) {
 			}
 			t.Add(p.Publisher, p.Type, z.Zone.Short(), z.State.Emphasized(),
 				view.Age(z.Read, now), view.Age(z.Written, now), fmt.Sprint(z.Drift), fmt.Sprint(z.Failures),
-				fmt.Sprint(z.Epoch), z.Error)
+				fmt.Sprint(z.Epoch), z.Errors())
 		}
 	}
 	return t, err

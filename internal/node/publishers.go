@@ -33,6 +33,7 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/chance"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -52,6 +53,7 @@ type publishing struct {
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
 	lookup           discover.Lookup
+	servedSerials    func(publisher string, zone rota.Name) []uint32
 	previousNames    []string // under which the node published before
 
 	confirmations confirmations // verdicts that were confirmed in this term
@@ -101,8 +103,9 @@ func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 				done, err := pb.raft.AppendLocal(ctx, hold)
 				return done.Index, err
 			},
-			Recent:  func(zone rota.Name) []publish.PastWrite { return pb.recentChanges(p.Name, zone) },
-			Confirm: pb.confirmLeader, CountLongStops: pb.countLongStops, Now: pb.raft.Now, Frozen: pb.whyFrozen, Pair: pb.pairing.optionsOf(p),
+			ServedSerials: func(zone rota.Name) []uint32 { return pb.servedSerials(p.Name, zone) },
+			Recent:        func(zone rota.Name) []publish.PastWrite { return pb.recentChanges(p.Name, zone) },
+			Confirm:       pb.confirmLeader, CountLongStops: pb.countLongStops, Now: pb.raft.Now, Frozen: pb.whyFrozen, Pair: pb.pairing.optionsOf(p),
 			Log: pb.log.With("component", "publish"), Jitter: pb.jitter,
 		}))
 	}
@@ -212,19 +215,18 @@ func (n *Node) routeLimits() map[string]*provider.RouteLimits {
 	return out
 }
 
-// failingNames returns the names that cannot be written, or nil if the whole zone cannot.
-func failingNames(reasons []*provider.Reason) []rota.Name {
-	var out []rota.Name
-	for _, r := range reasons {
-		switch {
-		case reasonState(r) != status.ZoneFailing:
-		case r.Name == "":
-			return nil
-		case !slices.Contains(out, r.Name):
-			out = append(out, r.Name)
-		}
+// refusalsOf returns the names that cannot be written and their causes, or nothing if the whole zone cannot be written.
+func refusalsOf(reasons []*provider.Reason) (names []rota.Name, refusals []provider.Refusal) {
+	failing := immutable.Filter(reasons, func(r *provider.Reason) bool { return reasonState(r) == status.ZoneFailing })
+	if slices.ContainsFunc(failing, func(r *provider.Reason) bool { return r.Name == "" }) {
+		return nil, nil
 	}
-	return out
+	refusals = provider.GroupByCause(failing)
+	for i, r := range refusals {
+		names = append(names, r.Names...)
+		refusals[i].Text = text.Clean(r.Text)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names))), refusals
 }
 
 func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone {
@@ -249,7 +251,8 @@ func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone 
 	case state != "":
 		view.State, view.Error, view.Code = state, why.Error(), string(why.Code)
 		if state == status.ZoneFailing {
-			view.Since, view.Names = z.FailingSince, failingNames(z.Reasons)
+			view.Since = z.FailingSince
+			view.Names, view.Refusals = refusalsOf(z.Reasons)
 		}
 	case z.LastTry.IsZero():
 		view.State = status.ZoneUnread

@@ -167,7 +167,7 @@ func (p *cluster) addZones(list []status.PublisherStatus, readsDNS func(publishe
 			p.addStandby(zoneRow{Zone: "all zones", Publisher: x.Publisher})
 		}
 		for _, z := range x.Zones {
-			row := zoneRow{Zone: z.Zone.Short(), Publisher: x.Publisher, Written: z.Written, Text: z.Error}
+			row := zoneRow{Zone: z.Zone.Short(), Publisher: x.Publisher, Written: z.Written, Text: z.Errors()}
 			switch z.State {
 			case status.ZoneInStep:
 				row.Look = lookUp.as("in sync")

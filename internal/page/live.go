@@ -33,7 +33,7 @@ func (s *Site) fingerprint(r *http.Request) string {
 	if list, err := s.api.Reader.Publishers(ctx, nil); err == nil {
 		for _, x := range list.Items {
 			for _, z := range x.Zones {
-				_ = enc.Encode([]any{x.Publisher, z.Zone, z.State, z.Error, len(z.Held), z.Written})
+				_ = enc.Encode([]any{x.Publisher, z.Zone, z.State, z.Errors(), len(z.Held), z.Written})
 			}
 		}
 	}

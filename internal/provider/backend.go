@@ -154,6 +154,12 @@ type Batch struct {
 	Subject func(rota.Key) rota.Name `json:"-"`
 	// Retires reports whether an RRset is removed for ever, and not because its endpoints are down. Nil: none is.
 	Retires func(rota.Key) bool `json:"-"`
+	// MayDiffer reports whether an RRset only has to exist, and need not have the data of its Old. A backend may ignore it.
+	// Nil: every RRset must have that data.
+	MayDiffer func(rota.Key) bool `json:"-"`
+	// ServedSerials has the highest serial that each name server of the zone has shown so far. A backend that sets the
+	// serial itself continues above them.
+	ServedSerials []uint32 `json:"-"`
 	// Interruption is set if the changes can wait for a failover.
 	Interruption *Interruption `json:"-"`
 }

@@ -40,6 +40,7 @@ const (
 	CodeNotApplied  Code = "not-applied"  // the server accepted the change, but did not apply it
 	CodeDamaged     Code = "damaged"      // after a write, a name had lost records or had wrong ones
 	CodeMoving      Code = "moving"       // somebody else keeps changing the records, or the server still shows old ones
+	CodeMismatch    Code = "mismatch"     // the server answers other records than it has stored, so it refuses the prerequisites
 	CodeDenied      Code = "denied"       // the credentials are wrong or lack a permission
 	CodeRateLimited Code = "rate-limited" // too many requests
 	CodeUnsupported Code = "unsupported"  // the DNS does not accept this record type, name or value
@@ -157,7 +158,7 @@ func (r *Reason) Disallowed() bool {
 
 // IsRefusal reports whether the DNS has said no to the credentials, the zone or the request.
 func (r *Reason) IsRefusal() bool {
-	return r.Code == CodeDenied || r.Code == CodeNoZone || r.Code == CodeUnsupported || r.Disallowed()
+	return r.Code == CodeDenied || r.Code == CodeNoZone || r.Code == CodeUnsupported || r.Code == CodeMismatch || r.Disallowed()
 }
 
 // RefusesCredentials reports whether other credentials, or a right clock, may get another answer. A token that may
@@ -173,7 +174,8 @@ func (r *Reason) RefusesCredentials() bool {
 // MayBeAboutNames reports whether the fault may be in single names and not in the whole zone.
 func (r *Reason) MayBeAboutNames() bool {
 	switch r.Code {
-	case CodeServfail, CodeRefused, CodeNotAuth, CodeBadKey, CodeFormerr, CodeRcode, CodeTooLarge, CodeOther, CodeNotZone, CodeUnsupported, CodeQuota, CodeScript, CodeDenied:
+	case CodeServfail, CodeRefused, CodeNotAuth, CodeBadKey, CodeFormerr, CodeRcode, CodeTooLarge, CodeOther, CodeNotZone,
+		CodeUnsupported, CodeQuota, CodeScript, CodeDenied, CodeMismatch:
 		return true
 	}
 	return false

@@ -2,8 +2,13 @@ package publish
 
 import (
 	"fmt"
+	"os"
+	"regexp"
 	"runtime"
 	"runtime/metrics"
+	"slices"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,7 +32,10 @@ func many(b *testing.B, n int) *publishtest.Source {
 
 // benchmarkChange measures from a verdict that changes n RRsets to their being written and read back.
 func benchmarkChange(b *testing.B, n int, backend provider.Backend) {
-	w := many(b, n)
+	benchmarkChangeOf(b, many(b, n), n, backend)
+}
+
+func benchmarkChangeOf(b *testing.B, w *publishtest.Source, n int, backend provider.Backend) {
 	o := fastOptions(w, backend)
 	o.Record = nil
 	p := run(b, o, 1)
@@ -104,6 +112,43 @@ func benchmarkServers(b *testing.B, n int) {
 			benchmarkChange(b, n, updating(b, startServer(b, kind)))
 		})
 	}
+}
+
+// BenchmarkZones1000 has 1,000 zones of three names at one BIND, and a host with a name in each zone. The datagrams that
+// were lost are counted for the whole machine.
+func BenchmarkZones1000(b *testing.B) {
+	const zoneCount = 1000
+	var zones []peers.Zone
+	var services []rota.Service
+	for i := range zoneCount {
+		zone := fmt.Sprintf("z%d.test.", i)
+		zones = append(zones, peers.Zone{Name: zone})
+		for label, first := range map[string]string{"www": "192.0.2.1", "api": "192.0.2.3", "mail": "192.0.2.3"} {
+			v := publishtest.Service(label+"."+zone, first, "192.0.2.2")
+			v.Zone = rota.Name(zone)
+			services = append(services, v)
+		}
+	}
+	server := peers.Start(b, peers.BIND, peers.Config{Zones: zones})
+	w := publishtest.NewSource(b, services...).Up("192.0.2.1", "192.0.2.2", "192.0.2.3")
+	lostBefore := lostDatagrams(b)
+	benchmarkChangeOf(b, w, zoneCount, updating(b, server.Addr()))
+	b.ReportMetric(lostDatagrams(b)-lostBefore, "datagrams-lost")
+}
+
+// lostDatagrams returns how many datagrams Linux has dropped because the buffer of a socket was full.
+func lostDatagrams(b *testing.B) float64 {
+	counters, err := os.ReadFile("/proc/net/snmp")
+	rows := regexp.MustCompile(`(?m)^Udp: .*`).FindAllString(string(counters), -1)
+	if err != nil || len(rows) != 2 {
+		b.Skip("only Linux counts lost datagrams")
+	}
+	column := slices.Index(strings.Fields(rows[0]), "RcvbufErrors")
+	lost, err := strconv.ParseFloat(strings.Fields(rows[1])[column], 64)
+	if err != nil {
+		b.Fatal(err)
+	}
+	return lost
 }
 
 // BenchmarkOnWire is from a verdict to the UPDATE that it causes, at the server's door.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
@@ -98,13 +100,29 @@ func (p *Publisher) Plan(ctx context.Context) (Plan, error) {
 			desires[zone] = onlyFence
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(desires)) {
-		out.Zones = append(out.Zones, p.planZone(ctx, name, desires[name]))
-	}
+	out.Zones = p.planZones(ctx, desires)
 	if len(homeless.Reasons) > 0 {
 		out.Zones = append(out.Zones, homeless)
 	}
 	return out, ctx.Err()
+}
+
+// zonesPlannedAtOnce lets a plan for 1,000 zones end within seconds, even if the DNS is far away.
+const zonesPlannedAtOnce = 8
+
+// planZones returns the plans of all zones, sorted by name.
+func (p *Publisher) planZones(ctx context.Context, desires map[rota.Name]desire) []ZonePlan {
+	plans := make([]ZonePlan, len(desires))
+	var group errgroup.Group
+	group.SetLimit(zonesPlannedAtOnce)
+	for i, name := range slices.Sorted(maps.Keys(desires)) {
+		group.Go(func() error {
+			plans[i] = p.planZone(ctx, name, desires[name])
+			return nil
+		})
+	}
+	_ = group.Wait() // Each plan has its own errors.
+	return plans
 }
 
 func (p *Publisher) planZone(ctx context.Context, name rota.Name, d desire) ZonePlan {

@@ -107,6 +107,7 @@ func (z *zone) attemptAlone(ctx context.Context, d desire, start time.Time) (*pr
 	}
 	z.verifyChanges(ctx, d, have)
 	d = z.aloneDesire(d, have)
+	z.mismatch.noteReading(d, have)
 	plan := z.plan(d, have)
 	if stopped := z.writeStop(); stopped != nil {
 		z.answerQuestion(ctx, have.Sets)

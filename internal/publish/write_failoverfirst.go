@@ -107,3 +107,35 @@ func (z *zone) interruptionFor(g registry, changes []rota.Change) *provider.Inte
 	}
 	return &provider.Interruption{Due: z.failoverWaits}
 }
+
+// hurry lets the requests of a zone go before those of other zones, from a desire that may need a failover until the end
+// of its round. It also covers a round that is still running then, because the failover has to wait for that round.
+type hurry struct {
+	signal    context.Context // for provider.WithFailoverSignal
+	fire      context.CancelFunc
+	failovers uint64 // how many desires have fired the signal
+}
+
+func (h *hurry) reset() { h.signal, h.fire = context.WithCancel(context.Background()) }
+
+func (h *hurry) begin() {
+	h.failovers++
+	h.fire()
+}
+
+func (z *zone) newestDesireAndHurry() (desire, hurry) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	return z.desired, z.hurry
+}
+
+// endHurry is called after a round. The hurry goes on if a further failover has come since the round began, or if a
+// transient fault makes the zone try again.
+func (z *zone) endHurry(atStart hurry) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	isDone := z.hurry.failovers == atStart.failovers && !slices.ContainsFunc(z.status.Reasons, isTransient)
+	if isDone && z.hurry.signal.Err() != nil {
+		z.hurry.reset()
+	}
+}

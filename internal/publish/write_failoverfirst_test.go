@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -210,4 +211,42 @@ func TestFailoversDoNotHammerAFailingProvider(t *testing.T) {
 			})
 		})
 	}
+}
+
+// waitingReads is a Backend that reports the failover signal of each read, and then waits for it for up to 20 seconds.
+type waitingReads struct {
+	provider.Backend
+	hurried *atomic.Bool // of the last read
+}
+
+func (w waitingReads) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
+	select {
+	case <-provider.FailoverSignal(ctx).Done():
+		w.hurried.Store(true)
+	case <-time.After(20 * time.Second):
+		w.hurried.Store(false)
+	case <-ctx.Done():
+	}
+	return w.Backend.Read(ctx, zone, keys)
+}
+
+// A failover also hurries the routine read that is ahead of it, but not the routine reads that follow.
+func TestFailoverSignal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const name = "www.example.test."
+		f, hurried := newFake(t), new(atomic.Bool)
+		w := publishtest.NewSource(t, publishtest.Service(name, "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
+		o := defaultOptions(w, waitingReads{f, hurried})
+		o.ReadEvery = time.Millisecond // so that a read is always waiting
+		run(t, o, 1)
+		time.Sleep(5*time.Minute + 10*time.Second)
+		w.Down("192.0.2.1")
+		time.Sleep(time.Second)
+		if got := f.data(name, rota.TypeA); !slices.Equal(got, []string{"192.0.2.2"}) {
+			t.Errorf("after a second, the name has %q", got)
+		}
+		if time.Sleep(5 * time.Minute); hurried.Load() {
+			t.Error("the routine reads still go first")
+		}
+	})
 }

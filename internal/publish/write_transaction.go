@@ -24,6 +24,7 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 		Replaces:     z.replaces,
 		Retires:      z.retires,
 		Subject:      g.subject,
+		MayDiffer:    z.mismatch.mayDiffer,
 		Interruption: z.interruptionFor(g, changes),
 	}
 	sent, err := z.send(ctx, batch)
@@ -62,6 +63,7 @@ func (z *zone) send(ctx context.Context, b provider.Batch) (int, error) {
 		}
 		z.longStops = n
 	}
+	b.ServedSerials = z.o.ServedSerials(z.name)
 	n, err := z.o.Backend.Write(ctx, b)
 	if err == nil {
 		z.o.Access.noteWrite(z.name)
@@ -109,7 +111,7 @@ func (z *zone) checkFailedWrite(
 		return provider.ErrChanged
 	case refusedAsOutdated: // The server may have applied the write without showing it yet.
 		z.addUnverified(changes, unverifiedChange{start: start, doubt: true})
-		return provider.ErrChanged
+		return z.mismatch.noteFailure(changes)
 	default: // The fence is unchanged, but the request may still be on its way.
 		z.markInDoubt(changes, start)
 		return provider.ReasonOf(writeErr)

@@ -40,6 +40,7 @@ type zone struct {
 // sharedState contains the input and the results of the loop, which other goroutines set or read.
 type sharedState struct {
 	desired        desire
+	hurry          hurry
 	asked          uint64 // the index of the newest instruction that the zone has received
 	status         ZoneStatus
 	unmanagedNotes []string
@@ -91,6 +92,7 @@ type planState struct {
 type writeState struct {
 	ignored        *ignoredWrites
 	urgency        roundUrgency
+	mismatch       mismatch
 	refused        map[unit]*refusal
 	failedSearches int       // how many consecutive rounds have given up the search for refused names
 	refreshed      uint64    // the index of the newest refresh instruction whose records have been added
@@ -124,6 +126,7 @@ func newZone(o Options, name rota.Name, term uint64) *zone {
 		guardedZones:   new(atomic.Int64),
 	}
 	z.status = ZoneStatus{Zone: name, Reasons: []*provider.Reason{}, Held: []HeldChange{}}
+	z.hurry.reset()
 	z.foreignSets = index{}
 	z.refused = map[unit]*refusal{}
 	z.repairs = map[rota.Key]rota.RRset{}
@@ -141,8 +144,12 @@ func newZone(o Options, name rota.Name, term uint64) *zone {
 // setDesire replaces the desire and wakes the loop.
 func (z *zone) setDesire(d desire) {
 	signal := z.newDesire
+	mayFailOver := d.mayFailOverSince(z.newestDesire())
 	z.mu.Lock()
 	z.desired = d
+	if mayFailOver {
+		z.hurry.begin()
+	}
 	if d.instructions.index > z.asked {
 		z.asked = d.instructions.index
 		signal = z.newInstruction
@@ -173,9 +180,9 @@ func (z *zone) run(ctx context.Context) error {
 	routineReadIsDue := false
 	for {
 		z.steps.works()
-		d := z.newestDesire()
+		d, hurry := z.newestDesireAndHurry()
 		isRoutine := routineReadIsDue && !z.needsRound(d)
-		next, err := z.publish(ctx, d, isRoutine, &backoffs)
+		next, err := z.publish(provider.WithFailoverSignal(ctx, hurry.signal), d, isRoutine, &backoffs)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -186,6 +193,7 @@ func (z *zone) run(ctx context.Context) error {
 			return err
 		}
 
+		z.endHurry(hurry)
 		z.steps.waits()
 		timeIsUp, ok := z.sleep(ctx, next)
 		if !ok {

@@ -21,6 +21,7 @@ const maxAttempts = 3
 
 // round brings the zone in line with the desire. It starts again if the records or the fence change in the meantime.
 func (z *zone) round(ctx context.Context, d desire) (whole *provider.Reason, names []*provider.Reason, err error) {
+	z.mismatch = mismatch{}
 	for range maxAttempts {
 		whole, names, err = z.attempt(ctx, d)
 		if errors.Is(err, provider.ErrChanged) {
@@ -98,6 +99,7 @@ func (z *zone) reasonOf(err error) *provider.Reason {
 func (z *zone) planAndLimit(d desire, have provider.Reading) ZonePlan {
 	z.steps.works()
 	defer z.steps.waits()
+	z.mismatch.noteReading(d, have)
 	plan := z.plan(d, have)
 	z.forgetAcceptedSets(plan)
 	z.replaces = plan.replaces

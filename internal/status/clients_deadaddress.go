@@ -258,7 +258,7 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	held := z.HeldOf(svc.Name)
 	switch {
 	case z.State == ZoneFailing && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
-		return keeper{why: cannotWrite(o.publisher, z), advice: "rota keeps retrying. Until a write succeeds, point the name to a working address in that DNS by hand.", next: "rota get publishers", publisher: o.publisher}, false
+		return keeper{why: cannotWrite(o.publisher, z.Zone, z.errorAt(svc.Name)), advice: "rota keeps retrying. Until a write succeeds, point the name to a working address in that DNS by hand.", next: "rota get publishers", publisher: o.publisher}, false
 	case z.State == ZoneReleased: // rota no longer reads the zone
 		const why = "somebody released %s in %s (rota assumes that the old records are still there)"
 		return keeper{

@@ -141,7 +141,7 @@ func (v *View) obstaclesAtLeader(svc *rota.Service, publisher string) (out []str
 		zones := failingZones(t)
 		hasService := func(zone string) bool { return svc.Name.In(rota.Name(zone + ".")) }
 		if t.Facts.Publisher == publisher && (len(zones) == 0 || slices.ContainsFunc(zones, hasService)) {
-			out = append(out, "on the leader, "+cannotWrite(publisher, &PublishedZone{Error: t.Facts.Reason}))
+			out = append(out, "on the leader, "+cannotWrite(publisher, "", t.Facts.Reason))
 		}
 	}
 	return out

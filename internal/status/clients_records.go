@@ -178,7 +178,7 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 	case z == nil:
 		return v.Publishers.withoutZone(publisher)
 	case z.isUnreadable():
-		return z.State, cannotWrite(publisher, z)
+		return z.State, cannotWrite(publisher, z.Zone, cmp.Or(z.errorAt(svc.Name), z.Error))
 	case z.State == ZoneUnread:
 		return z.State, publisher + " has not been read yet"
 	case hasWanted(v.State, svc, publisher, have), z.isFull(svc.Name) && !hasUnwanted(v.State, svc, publisher, have):
@@ -188,7 +188,7 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 	case len(z.HeldOf(svc.Name)) > 0:
 		return ZoneHeld, fmt.Sprintf("a safety limit of %s delays the change", publisher)
 	case z.State == ZoneFailing && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
-		return z.State, cannotWrite(publisher, z)
+		return z.State, cannotWrite(publisher, z.Zone, z.errorAt(svc.Name))
 	case z.State == ZoneFrozen:
 		return z.State, fmt.Sprintf("rota is frozen, so it does not write to %s", publisher)
 	case z.State == ZoneDryRun:
@@ -206,8 +206,8 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 }
 
 // cannotWrite says in a few words why a publisher fails. The list of problems has the whole text.
-func cannotWrite(publisher string, z *PublishedZone) string {
-	why, _, _ := strings.Cut(strings.TrimPrefix(z.Error, shortName(z.Zone)+": "), "; ")
+func cannotWrite(publisher string, zone rota.Name, whole string) string {
+	why, _, _ := strings.Cut(strings.TrimPrefix(whole, shortName(zone)+": "), "; ")
 	return text.Clean(fmt.Sprintf("rota cannot write to %s: %s", publisher, why))
 }
 

@@ -196,7 +196,8 @@ func (v *View) publisherAnswer(name string, svc *rota.Service, x explain.Explana
 		return PublisherAnswer{Publisher: name, State: ZoneUnread, Records: []string{}, Unknown: v.whyUnknown(name, nil, svc.Name, x.Type)}
 	}
 	out := PublisherAnswer{
-		Publisher: name, Zone: shortName(z.Zone), State: z.State, Records: []string{}, Read: z.Read, Error: text.Clean(z.Error),
+		Publisher: name, Zone: shortName(z.Zone), State: z.State, Records: []string{}, Read: z.Read,
+		Error: text.Clean(z.errorAt(svc.Name)),
 	}
 	if sites := v.State.Catalog().SiteMap(); isPlaced(svc) && !answersByClient(z.recordsOf(svc.Name)) {
 		out.Place = sites.Name(sites.OfPublisher(name))

@@ -88,11 +88,11 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Fi
 	for _, n := range names {
 		about = append(about, publisher+" "+n)
 	}
-	why := strings.TrimSuffix(strings.TrimPrefix(zones[0].Error, zones[0].Zone.Short()+": "), ".")
+	why := strings.TrimSuffix(strings.TrimPrefix(zones[0].Errors(), zones[0].Zone.Short()+": "), ".")
 	what, rest := "", ""
 	if only := rota.ShortNames(zones[0].Names); len(zones) == 1 && len(only) > 0 {
-		if len(only) == 1 {
-			why = strings.TrimPrefix(why, only[0]+": ")
+		if causes := zones[0].Refusals; len(causes) == 1 {
+			why = strings.TrimSuffix(causes[0].Text, ".")
 		}
 		what, rest = " "+humanize.Names(only, maxNamed), " rota still updates the other names of the zone."
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -94,7 +95,8 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 				spec.Services[2].Publish = []string{"bind"}
 				x.Must(x.T, state.Event{At: statustest.Start.Add(3 * time.Minute), Kind: state.EventSpec, Actor: "tom", Spec: spec})
 				x.Publisher("bind", status.PublishedZone{
-					Zone: "example.org.", State: "failing", Since: statustest.Start.Add(9 * time.Minute), Error: "old.example.org: a CNAME is in the way", Names: []rota.Name{"old.example.org."},
+					Zone: "example.org.", State: "failing", Since: statustest.Start.Add(9 * time.Minute), Error: "old.example.org: a CNAME is in the way",
+					Refusals: []provider.Refusal{{Names: []rota.Name{"old.example.org."}, Text: "a CNAME is in the way"}}, Names: []rota.Name{"old.example.org."},
 					Records: []rota.RRset{statustest.Addresses("www.example.org", "198.51.100.11")},
 				})
 			},

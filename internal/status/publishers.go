@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/provider"
@@ -45,6 +46,8 @@ type PublishedZone struct {
 	Damaged  time.Time         `json:"damaged,omitzero" doc:"When that was."`
 	Notes    []string          `json:"notes,omitempty" doc:"What else is to be known of the zone there. Records are written all the same."`
 
+	Refusals []provider.Refusal `json:"refusals,omitempty" doc:"With names: why each of them cannot be written. Names with the same cause share an entry."`
+
 	Unmanaged []rota.RRset         `json:"-"` // lead clients to an address, and rota does not change them; sorted by name
 	Settling  map[rota.Key]bool    `json:"-"` // those of Held that only wait for new probes
 	Unproven  map[rota.Key]bool    `json:"-"` // those of Held that wait until a new endpoint is up
@@ -54,6 +57,37 @@ type PublishedZone struct {
 
 	SignsOfLife []rota.SignOfLife    `json:"-"` // without a leader
 	Foreign     []rota.ForeignChange `json:"-"` // that rota has undone lately, the newest first
+}
+
+// errorAt returns the Error of the zone as it concerns one name. That is empty if the DNS refuses only other names.
+func (z *PublishedZone) errorAt(name rota.Name) string {
+	if len(z.Refusals) == 0 {
+		return z.Error
+	}
+	for _, r := range z.Refusals {
+		if _, found := slices.BinarySearch(r.Names, name); found {
+			return name.Short() + ": " + r.Text
+		}
+	}
+	return ""
+}
+
+// maxCauses limits the causes that a text about one zone lists.
+const maxCauses = 3
+
+// Errors returns the Error of the zone, or else the first causes for which it refuses names.
+func (z *PublishedZone) Errors() string {
+	if len(z.Refusals) == 0 {
+		return z.Error
+	}
+	var lines []string
+	for _, r := range z.Refusals[:min(len(z.Refusals), maxCauses)] {
+		lines = append(lines, strings.TrimSuffix(r.String(), "."))
+	}
+	if more := len(z.Refusals) - maxCauses; more > 0 {
+		lines = append(lines, "Further names have "+humanize.Count(more, "other cause"))
+	}
+	return strings.Join(lines, ". ")
 }
 
 // ZoneView is a zone and its publisher.
@@ -96,7 +130,7 @@ func (v *View) Zones() []ZoneView {
 		for i, z := range p.Zones {
 			out = append(out, ZoneView{
 				Zone: shortName(z.Zone), Publisher: p.Publisher, Services: published[&p.Zones[i]], State: z.State, Written: z.Written,
-				Error: text.Clean(z.Error),
+				Error: text.Clean(z.Errors()),
 			})
 		}
 	}
@@ -163,7 +197,7 @@ func (pubs publishers) failedSearch(publisher string) *PublishedZone {
 func (pubs publishers) withoutZone(publisher string) (state ZoneState, why string) {
 	for _, z := range pubs.zonesOf(publisher) {
 		if z.State == ZoneFailing {
-			return ZoneFailing, cannotWrite(publisher, &z)
+			return ZoneFailing, cannotWrite(publisher, z.Zone, z.Error)
 		}
 	}
 	return ZoneUnread, publisher + " has not been read yet"

@@ -151,7 +151,7 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 			}
 			fmt.Fprintf(b, "publisher %s: %s", p.Publisher, strings.TrimPrefix(z.Zone.Short()+" "+word, " "))
 			if z.Error != "" {
-				fmt.Fprintf(b, " (%s)", z.Error)
+				fmt.Fprintf(b, " (%s)", z.Errors())
 			}
 			if n := len(z.Held); n > 0 && z.State != status.ZoneHeld { // z.Error already has the number
 				fmt.Fprintf(b, ", %s held back: see `%s`", humanize.Count(n, "change"), hints.Command("rota plan"))

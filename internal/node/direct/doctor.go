@@ -373,8 +373,17 @@ func (p *Provider) tryZones(ctx context.Context, cfg *config.Config, zones []*Pr
 		if len(z.Names) == 0 {
 			continue // the account also has other zones
 		}
-		if p.Read(ctx, z); z.Error != "" {
+		p.Read(ctx, z)
+		for _, r := range z.blocked {
+			out.findings = append(out.findings, firststeps.CannotWrite("publisher "+p.Name, text.Clean(r.String()), ""))
+		}
+		if len(z.blocked) > 0 { // The other names may have problems of their own.
+			z = z.withoutBlocked()
+		}
+		if z.Error != "" {
 			out.findings = append(out.findings, firststeps.CannotWrite("publisher "+p.Name, text.Clean(z.Error), ""))
+		}
+		if z.Error != "" || len(z.Names) == 0 {
 			continue
 		}
 		found := firststeps.TTLs(z.setsWithOwnTTL(), ttls)

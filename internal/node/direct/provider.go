@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
@@ -15,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/publish/writetrial"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // Provider reads a publisher's DNS for commands.
@@ -65,6 +67,7 @@ type ProviderZone struct {
 	anyTTL map[rota.Key]bool // RRsets whose TTL the provider chooses
 
 	fixedSerial provider.FixedSerial
+	blocked     []provider.Refusal // the names that cannot be written, if the rest of the zone is fine; Error has them all
 
 	listed   []rota.RRset // the result of ListZone
 	isListed bool
@@ -137,9 +140,7 @@ func (p *Provider) Read(ctx context.Context, z *ProviderZone) {
 		z.Error = err.Error()
 		return
 	}
-	for _, n := range slices.Sorted(maps.Keys(have.Blocked)) {
-		z.Error = have.Blocked[n].Error()
-	}
+	z.noteBlocked(have.Blocked)
 	z.Sets, z.anyTTL = have.Sets, have.AnyTTL
 	for _, s := range have.Sets {
 		if s.Key() != fence {
@@ -147,10 +148,38 @@ func (p *Provider) Read(ctx context.Context, z *ProviderZone) {
 		}
 		f, err := provider.ParseFence(s)
 		if err != nil {
-			z.Error = err.Error()
+			z.Error, z.blocked = err.Error(), nil
 		}
 		z.Owner, z.Epoch = f.Owner, f.Epoch
 	}
+}
+
+func (z *ProviderZone) noteBlocked(blocked map[rota.Name]*provider.Reason) {
+	if len(blocked) == 0 {
+		return
+	}
+	var reasons []*provider.Reason
+	for _, name := range slices.Sorted(maps.Keys(blocked)) {
+		r := *blocked[name]
+		r.Name = name
+		reasons = append(reasons, &r)
+	}
+	z.blocked = provider.GroupByCause(reasons)
+	var lines []string
+	for _, r := range z.blocked {
+		lines = append(lines, r.String())
+	}
+	z.Error = strings.Join(lines, ". ")
+}
+
+// withoutBlocked returns a copy of the zone with only the names that can be written.
+func (z *ProviderZone) withoutBlocked() *ProviderZone {
+	rest := *z
+	rest.Error, rest.blocked = "", nil
+	for _, r := range z.blocked {
+		rest.Names = immutable.Except(rest.Names, r.Names)
+	}
+	return &rest
 }
 
 // ProviderTimeout limits how long a command waits for a DNS.

@@ -45,6 +45,7 @@ var acceptanceCases = []acceptanceCase{
 	{"7 the name keeps one address", acceptOneAddress},
 	{"8 a large zone", acceptLargeZone},
 	{RefusedName, acceptRefusedName},
+	{RefusedName + staysRefused, acceptRefusedForGood},
 	{RefusedOwner, acceptRefusedOwner},
 	{RefusedDeletion, func(x *acceptance) { acceptDeletions(x, true) }},
 	{"10 deletions beside a fallback", func(x *acceptance) { acceptDeletions(x, false) }},
@@ -70,6 +71,9 @@ const (
 	FallbackAtApex  = "13 a fallback at the apex"
 )
 
+// staysRefused ends the name of a case that is left out together with RefusedName.
+const staysRefused = " stays refused"
+
 // Acceptance has the tests that every backend has to pass. They look at the zone after each single request.
 func Acceptance(t *testing.T, target Target) {
 	testhelp.Long(t) // The quick run has the tests of Conformance.
@@ -81,7 +85,7 @@ func Acceptance(t *testing.T, target Target) {
 	}
 	runCase := func(name string, test func(*testing.T)) {
 		t.Run(name, func(t *testing.T) {
-			if why, ok := target.Without[name]; ok {
+			if why, ok := target.Without[strings.TrimSuffix(name, staysRefused)]; ok {
 				t.Skip(why)
 			}
 			if !target.Real {

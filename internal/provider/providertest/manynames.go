@@ -3,6 +3,7 @@ package providertest
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -166,6 +167,42 @@ func acceptRefusedName(x *acceptance) {
 	x.blames(namesOf(refused))
 	x.acceptAgain()
 	x.has("A "+mainHost, nil)
+}
+
+// acceptRefusedForGood has a name whose failover has been refused for a long time. Then the host of other names fails.
+// Their failover must take no longer than a failover before the refusal.
+func acceptRefusedForGood(x *acceptance) {
+	onHost := func(format, host string) []rota.Service {
+		services := withStandby(format, 2)
+		for _, v := range services {
+			v.Endpoints[0].Address = netip.MustParseAddr(host)
+		}
+		return services
+	}
+	early, refused, late := onHost("e%d", Addr3), withStandby("m%d"+locked, 1), onHost("z%d", addr4)
+	x.prepare(early, refused, late)
+	if x.virtual { // The refused name is then tried again and again.
+		x.options.MinBackoff, x.options.MaxBackoff = publish.DefaultMinBackoff, publish.DefaultMaxBackoff
+	}
+	x.refuse(locked)
+	x.leadUntilSettled()
+	failOver := func(host string) time.Duration {
+		if x.virtual {
+			time.Sleep(20 * time.Minute)
+		}
+		start := time.Now()
+		x.w.Down(host)
+		x.has("A "+host, nil)
+		return time.Since(start)
+	}
+	usual := failOver(Addr3)
+	x.w.Down(mainHost)
+	x.blames(namesOf(refused))
+	if took := failOver(addr4); x.virtual && took > usual+2*time.Second {
+		x.t.Errorf("the failover took %v beside a refused name, and %v before", took, usual)
+	}
+	x.has("A "+standbyHost, namesOf(slices.Concat(early, late)))
+	x.blames(namesOf(refused))
 }
 
 // acceptRefusedOwner has a name whose record of ownership is refused. It gets no address, because rota could not change that later.

@@ -149,9 +149,12 @@ func updateScript(m *dns.Msg, r *serverConn) ([]byte, error) {
 	data := func(rr dns.RR) string { return strings.TrimPrefix(rr.String(), rr.Header().String()) }
 	for _, rr := range m.Answer {
 		h := rr.Header()
-		if h.Class == dns.ClassNONE {
+		switch h.Class {
+		case dns.ClassNONE:
 			line("prereq nxrrset", h.Name, dns.Type(h.Rrtype).String())
-		} else {
+		case dns.ClassANY:
+			line("prereq yxrrset", h.Name, dns.Type(h.Rrtype).String())
+		default:
 			line("prereq yxrrset", h.Name, dns.Type(h.Rrtype).String(), data(rr))
 		}
 	}

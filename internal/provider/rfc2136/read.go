@@ -16,7 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// parallelQueries is the number of queries at the same time.
+// parallelQueries is the number of queries that one Read has in flight.
 const parallelQueries = 16
 
 // readTime is the time limit of one Read. Otherwise a slow server could delay new changes for hours.
@@ -27,12 +27,18 @@ func readTime(keys int) time.Duration {
 // Read sends one query for each key. This needs no permission for transfers, and its cost does not depend on the size
 // of the zone. For many keys it uses a zone transfer, if the server allows that.
 func (b *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
+	ctx, turn, err := b.queues.take(ctx, zone, int64(min(parallelQueries, len(keys))))
+	if err != nil {
+		return provider.Reading{}, err
+	}
+	defer turn.end()
 	total := b.readLimit(len(keys))
 	end := time.Now().Add(total)
 	bounded, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
 	out, err := b.readAll(bounded, zone, keys)
 	if err == nil {
+		turn.noteAnswer() // A zone transfer does not pass through ask.
 		b.hasRead.Store(true)
 		out.NoAlias, out.OnlyAsked = b.refusedAliases(ctx, zone, keys), true
 	}

@@ -3,7 +3,7 @@
 //
 // # Files
 //
-//   - The backends: rfc2136.go, nsupdate.go, servers.go
+//   - The backends: rfc2136.go, nsupdate.go, servers.go, turns.go
 //   - Reading: read.go, transfer.go, aliases.go, serial.go
 //   - Writing: write.go, aliaswrite.go, swap.go, updateright.go
 //   - The connection to one server: serverconn.go, exchange.go, serverclock.go
@@ -91,6 +91,7 @@ type Backend struct {
 	current    atomic.Int64 // index of the server that answered last
 	tried      atomic.Int64 // when earlier servers were last tried, in Unix nanoseconds
 	background sync.WaitGroup
+	queues     *serverQueues // of the first server; they also count the messages to its substitutes
 	transfers  transfers
 	hasRead    atomic.Bool                  // a Read has succeeded, so the servers accept the key
 	readLimit  func(keys int) time.Duration // time limit of one Read
@@ -136,6 +137,7 @@ func New(o Options) (*Backend, error) {
 			b.reads = append(b.reads, read)
 		}
 	}
+	b.queues = queuesOf(b.writes[0].server)
 	return b, nil
 }
 

@@ -38,12 +38,18 @@ func serverAddress(s string) (string, error) {
 // ask sends a message to the server that answered last, and to the others if it cannot be reached. If a server does
 // not know one key, ask uses the other one, because the keys may just be changed.
 func (b *Backend) ask(ctx context.Context, servers []*serverConn, m *dns.Msg) (*dns.Msg, *serverConn, error) {
+	turn, endTurn, err := b.queues.turnFor(ctx, m)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer endTurn()
 	first := int(b.current.Load())
 	var last error
 	for i := range servers {
 		at := (first + i) % len(servers)
 		answer, err := servers[at].exchange(ctx, m)
 		if err == nil {
+			turn.noteAnswer()
 			if at != first && b.current.CompareAndSwap(int64(first), int64(at)) {
 				b.tried.Store(time.Now().UnixNano())
 			}

@@ -24,6 +24,15 @@ func prerequisite(s rota.RRset) ([]dns.RR, error) {
 	return out, err
 }
 
+// prerequisiteIn returns the prerequisite of a change in a batch. That may be only "the RRset exists" (RFC 2136 §2.4.1).
+func prerequisiteIn(batch provider.Batch, c rota.Change) ([]dns.RR, error) {
+	mayDiffer := batch.MayDiffer != nil && batch.MayDiffer(c.Key())
+	if mayDiffer && len(c.Old.Data) > 0 {
+		return []dns.RR{&dns.ANY{Hdr: classHeader(c.Key(), dns.ClassANY)}}, nil
+	}
+	return prerequisite(c.Old)
+}
+
 // classHeader returns the header of a record that means a whole RRset.
 func classHeader(k rota.Key, class uint16) dns.RR_Header {
 	return dns.RR_Header{Name: k.Name.String(), Rrtype: uint16(k.Type), Class: class}
@@ -90,7 +99,7 @@ func update(batch provider.Batch) (*dns.Msg, int, error) {
 	var require, remove, add []dns.RR
 	size := 12 + len(batch.Zone) + 6
 	include := func(c rota.Change) error {
-		must, err := prerequisite(c.Old)
+		must, err := prerequisiteIn(batch, c)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/util/textfile"
 	"github.com/rota-dns/rota/internal/util/zonelex"
+	"github.com/rota-dns/rota/internal/util/zoneread"
 )
 
 // Check returns an error if rota can never write to a zone file, for example because it is signed. It returns
@@ -51,33 +52,25 @@ func checkFileName(path string) *provider.Reason {
 // checkZoneEntries refuses a zone file that is signed or includes other files, which may have signatures or records
 // of the same names.
 func checkZoneEntries(zone string) *provider.Reason {
+	reader := zoneread.Reader{Origin: ".", Owner: "."} // Only the types matter.
 	for e := range zonelex.Entries(zone) {
-		words := zonelex.Fields(e.Text)
-		if len(words) > 1 && strings.EqualFold(words[0], "$INCLUDE") {
+		words := e.Words()
+		if len(words) == 0 {
+			continue
+		}
+		if len(words) > 1 && strings.EqualFold(words[0].Raw, zoneread.Include) {
 			return &provider.Reason{
-				Code: provider.CodeUnsupported, Text: text.CleanReason("the zone file has $INCLUDE %s, which rota does not follow", words[1]),
+				Code: provider.CodeUnsupported, Text: text.CleanReason("the zone file has $INCLUDE %s, which rota does not follow", words[1].Raw),
 				Advice: "configure a zone file without $INCLUDE and signatures",
 			}
 		}
-		if t := typeOf(e.Text, words); t == "RRSIG" || t == "NSEC" || t == "NSEC3" {
+		if zoneread.IsDirective(e) {
+			continue
+		}
+		record, _ := reader.Split(words, zoneread.HasOwner(e)) // parseZone reports the errors.
+		if t := record.TypeName(); t == "RRSIG" || t == "NSEC" || t == "NSEC3" {
 			return signedZone("it has "+t+" records", "the unsigned file that it is made from")
 		}
 	}
 	return nil
-}
-
-// typeOf returns the type of the record in an entry, in capitals. Owner, TTL and class before it may be missing (RFC
-// 1035 §5.1). It returns an empty text if the entry is not a record.
-func typeOf(entry string, words []string) string {
-	for i, w := range words {
-		switch w = strings.ToUpper(w); {
-		case i == 0 && w[0] == '$':
-			return ""
-		case i == 0 && !strings.ContainsAny(entry[:1], " \t"): // the owner, which may look like a type
-		case w == "IN", w[0] >= '0' && w[0] <= '9':
-		default:
-			return w
-		}
-	}
-	return ""
 }

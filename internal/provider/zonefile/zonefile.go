@@ -1,5 +1,5 @@
 // Package zonefile publishes records by editing a zone file and running the command that makes the name server load it.
-// All other lines of the file stay as they are.
+// All other records of the file stay as they are.
 package zonefile
 
 import (
@@ -80,8 +80,9 @@ type Backend struct {
 	o            Options
 	reloadFailed atomic.Bool // the server has not yet loaded our last write
 
-	mu    sync.Mutex  // guards what follows; the lock file is only for other processes
-	wrote os.FileInfo // the file after our last write; nil: none
+	mu          sync.Mutex  // guards what follows; the lock file is only for other processes
+	wrote       os.FileInfo // the file after our last write; nil: none
+	wroteSerial uint32      // of that write
 }
 
 const (
@@ -118,7 +119,7 @@ func (z *Backend) load() (text []byte, parsed zoneText, err error) {
 	case err != nil:
 		return nil, parsed, z.failed(err, false)
 	}
-	parsed, err = parseZone(textfile.Decode(text), z.o.Zone)
+	parsed, err = parseZone(string(textfile.Decode(text)), z.o.Zone)
 	return text, parsed, err
 }
 
@@ -150,18 +151,11 @@ func (z *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 	return z.Backend.Read(ctx, zone, keys)
 }
 
-// lockPath returns the path of the lock file. It is beside the target of a symbolic link, so that all writers use the
-// same one.
-func (z *Backend) lockPath() (string, error) {
-	path, err := filepath.EvalSymlinks(z.o.Path)
-	return filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".rota-lock"), err
-}
-
 // locked calls do while it has the lock.
 func (z *Backend) locked(ctx context.Context, do func() error) error {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	path, err := z.lockPath()
+	path, err := z.pathBeside(lockSuffix)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return z.missing()
@@ -212,7 +206,7 @@ func (z *Backend) reload(ctx context.Context) error {
 }
 
 // replace replaces the file by a new one with the same owner and mode, if it is still the same as when it was read.
-func (z *Backend) replace(old []byte, text string) error {
+func (z *Backend) replace(old []byte, text string, serial uint32) error {
 	path, err := filepath.EvalSymlinks(z.o.Path)
 	if err != nil {
 		return z.failed(err, false)
@@ -233,6 +227,9 @@ func (z *Backend) replace(old []byte, text string) error {
 			Advice: "rota writes it when nobody else does; replace zone files in one step (mv)",
 		}
 	}
+	if err := z.saveSerial(serial); err != nil {
+		return z.failed(err, false)
+	}
 	if now, err := files.ReadRegular(path, maxZoneFile); err != nil || !bytes.Equal(now, old) {
 		return provider.ErrChanged
 	}
@@ -243,7 +240,7 @@ func (z *Backend) replace(old []byte, text string) error {
 	if err := os.Rename(next, path); err != nil {
 		return z.failed(err, false)
 	}
-	z.wrote = left
+	z.wrote, z.wroteSerial = left, serial
 	if err := files.SyncDir(dir); err != nil {
 		return z.failed(err, true)
 	}
@@ -328,17 +325,18 @@ func (d *driver) Commit(ctx context.Context, b provider.Batch, _ []rest.Record) 
 		if err := rest.CheckUnchanged(b, held); err != nil {
 			return err
 		}
-		next, err := parsed.edit(b, time.Now())
+		serial := f.serialAfter(parsed.serial, b.ServedSerials, time.Now())
+		next, err := parsed.edit(b, serial)
 		if err != nil {
 			return err
 		}
-		again, err := parseZone([]byte(next), d.file.o.Zone)
+		again, err := parseZone(next, d.file.o.Zone)
 		if err != nil || !parsed.same(again, b) {
 			r := badZoneFile("writing the change would change other records")
-			r.Transient, r.Advice = false, "add a $TTL to the file, and a TTL to records after those of rota"
+			r.Transient, r.Advice = false, "this is a bug in rota, so please report it with the file"
 			return r
 		}
-		if err := f.replace(text, next); err != nil {
+		if err := f.replace(text, next, serial); err != nil {
 			return err
 		}
 		return f.reload(ctx)

@@ -73,7 +73,7 @@ func TestZoneFileEdit(t *testing.T) {
 		{"an end without a beginning", soa + zoneEnd + "\n", raised + zoneEnd + "\n" + zoneBegin + "\n" + fenceLine + zoneEnd + "\n", nil},
 	} {
 		b := providertest.FirstBatch(c.changes...)
-		z, err := parseZone([]byte(c.text), "example.test.")
+		z, err := parseZone(c.text, "example.test.")
 		if err != nil {
 			t.Errorf("%s: %v", c.name, err)
 			continue
@@ -82,7 +82,7 @@ func TestZoneFileEdit(t *testing.T) {
 		if err != nil || rest.CheckUnchanged(b, held) != nil {
 			t.Errorf("%s: %v, %v", c.name, err, rest.CheckUnchanged(b, held))
 		}
-		got, err := z.edit(b, at)
+		got, err := z.edit(b, nextSerial(z.serial, at))
 		if (err == nil) != (c.want != "") {
 			t.Errorf("%s: %v", c.name, err)
 			continue
@@ -93,7 +93,7 @@ func TestZoneFileEdit(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		again, err := parseZone([]byte(got), "example.test.")
+		again, err := parseZone(got, "example.test.")
 		if err != nil || !z.same(again, b) {
 			t.Errorf("%s: says something else: %v", c.name, err)
 		}
@@ -115,7 +115,7 @@ func TestZoneFileRefuses(t *testing.T) {
 		"another zone":       {soa, "other.test.", "not of other.test"},
 		"another file in it": {soa + "$include /etc/passwd\n", "", "has $INCLUDE /etc/passwd"},
 	} {
-		if _, err := parseZone([]byte(c.text), c.origin); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := parseZone(c.text, c.origin); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
@@ -208,17 +208,18 @@ func TestNextSerial(t *testing.T) {
 	}
 }
 
-// FuzzZoneFile: an edit either changes exactly the given records or is refused, whatever the file has.
+// FuzzZoneFile: in every file that is accepted, an edit changes exactly the given records, unless $GENERATE makes them.
 func FuzzZoneFile(f *testing.F) {
 	const soa = "@ 300 IN SOA ns1 root 7 3600 600 86400 30\n"
 	for _, s := range []string{
 		zoneHead, soa + "www 30 A 192.0.2.1\n\tTXT x\n", soa + "$GENERATE 1-3 g$ A 192.0.2.$\n", soa + "a TXT ( \"x\n\" )\n", soa + zoneBegin + "\n" + zoneBegin + "\n" + zoneEnd,
+		soa + "www 30 A 192.0.2.7\nmail A 192.0.2.25\n",
 		soa + "w A 192.0.2.1;\nw\\046w A 192.0.2.1\r\n", "$TTL 5\n@ SOA a b (1 ; c\n2 3 4 5)\n", soa + "x A 192.0.2.1\n$ORIGIN y.\n A 192.0.2.2\n",
 	} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		z, err := parseZone([]byte(text), "example.test.")
+		z, err := parseZone(text, "example.test.")
 		if err != nil {
 			return
 		}
@@ -235,13 +236,15 @@ func FuzzZoneFile(f *testing.F) {
 		}
 		old := rrsetOf(held, rota.Key{Name: "www.example.test.", Type: rota.TypeA})
 		b := providertest.FirstBatch(rota.Change{Old: old, New: rota.RRset{Name: old.Name, Type: old.Type, TTL: 30, Data: []string{"192.0.2.1", "192.0.2.9"}}})
-		next, err := z.edit(b, time.Unix(1795000000, 0))
-		if err != nil {
+		next, err := z.edit(b, z.serial+1)
+		if err != nil && slices.ContainsFunc(z.lines, func(l zoneLine) bool { return l.generated }) {
 			return
+		} else if err != nil {
+			t.Fatal(err)
 		}
-		again, err := parseZone([]byte(next), "example.test.")
+		again, err := parseZone(next, "example.test.")
 		if err != nil || !z.same(again, b) {
-			return // which commit refuses
+			t.Fatalf("other records have changed (%v):\n%s", err, next)
 		}
 		now, err := again.records()
 		if err != nil {
@@ -349,7 +352,7 @@ func TestZoneFileOnDisk(t *testing.T) {
 		t.Errorf("%v\n%s", err, diff)
 	}
 	left, err := os.ReadDir(filepath.Dir(real))
-	if err != nil || len(left) != 2 { // the file and its lock
+	if err != nil || len(left) != 3 { // the file, its lock and its serial
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 
@@ -417,21 +420,10 @@ func TestZoneFileCompares(t *testing.T) {
 		t.Errorf("under the lock: %v", err)
 	}
 	holds(taken)
-	if err := z.replace([]byte(zoneHead), "nothing"); !errors.Is(err, provider.ErrChanged) {
+	if err := z.replace([]byte(zoneHead), "nothing", 1); !errors.Is(err, provider.ErrChanged) {
 		t.Errorf("in the last moment: %v", err)
 	}
 	holds(taken)
-
-	const lent = `example.test. 300 IN SOA ns1.example.test. root.example.test. 7 3600 600 86400 30
-www.example.test. 30 IN A 192.0.2.1
-last.example.test. IN A 192.0.2.9 ; whose TTL is that of the record before
-`
-	put(lent)
-	gone := providertest.FirstBatch(providertest.AddressChange("www.example.test.", 30, []string{"192.0.2.1"}, nil))
-	if _, err := z.Write(t.Context(), gone); provider.ReasonOf(err).Code != provider.CodeMalformed || provider.ReasonOf(err).InDoubt {
-		t.Errorf("a change that would change another record: %v", err)
-	}
-	holds(lent)
 }
 
 // Only the names that $GENERATE makes are not written.
@@ -509,7 +501,7 @@ func TestZoneFileTraps(t *testing.T) {
 // A file with other line breaks keeps them, and rota finds its comments in it.
 func TestZoneFileLineEnds(t *testing.T) {
 	text := strings.ReplaceAll(zoneHead, "\n", "\r\n") + zoneBegin + "\r\nwww.example.test.\t30\tIN\tA\t192.0.2.9\r\n" + zoneEnd
-	z, err := parseZone([]byte(text), "example.test.")
+	z, err := parseZone(text, "example.test.")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -518,13 +510,13 @@ func TestZoneFileLineEnds(t *testing.T) {
 	if err != nil || rest.CheckUnchanged(b, held) != nil {
 		t.Fatal(err, rest.CheckUnchanged(b, held))
 	}
-	got, err := z.edit(b, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
+	got, err := z.edit(b, 2026010101)
 	want := strings.Replace(strings.ReplaceAll(zoneHead, "\n", "\r\n"), "2026010100", "2026010101", 1) +
 		zoneBegin + "\r\n" + fenceLine + "www.example.test.\t30\tIN\tA\t192.0.2.1\n" + zoneEnd
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)
 	}
-	again, err := parseZone([]byte(got), "example.test.")
+	again, err := parseZone(got, "example.test.")
 	if err != nil || !z.same(again, b) {
 		t.Errorf("says something else: %v", err)
 	}
@@ -700,7 +692,7 @@ func zoneFileStore(t *testing.T) *providertest.Store {
 		if err != nil {
 			t.Fatal(err)
 		}
-		z, err := parseZone(b, "")
+		z, err := parseZone(string(b), "")
 		if err != nil {
 			t.Fatal(err)
 		}

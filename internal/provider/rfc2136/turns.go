@@ -1,0 +1,129 @@
+package rfc2136
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/miekg/dns"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Each zone has its own goroutine, so hundreds of zones would together overflow the socket buffer of their name server.
+// A read or a single message therefore waits for its turn in one of the server's three queues:
+//
+//   - Requests that a failover waits for have their own queue, so that they never stand behind other requests.
+//   - So have the zones whose last turn got no answer, so that they do not hold up the zones that work.
+//   - All other requests use the third queue.
+
+const (
+	// queueRoom is the number of queries in flight for each queue. The default socket buffer of Linux has room for about
+	// 200 queries, and BIND drops an UPDATE if 100 others are waiting (update-quota).
+	queueRoom = 48
+	// updateWeight is the number of queries that an UPDATE counts as, because the server has to write to its disk.
+	updateWeight = 4
+)
+
+// serverQueues has the queues of one server.
+type serverQueues struct {
+	failovers, unanswered, others *semaphore.Weighted
+	silentZones                   sync.Map // has the rota.Name of each zone whose last turn got no answer
+}
+
+// queuesByServer has the *serverQueues of the process, because each zone of a server may have its own publisher.
+var queuesByServer sync.Map
+
+func newQueues() *serverQueues {
+	return &serverQueues{
+		failovers:  semaphore.NewWeighted(queueRoom),
+		unanswered: semaphore.NewWeighted(queueRoom),
+		others:     semaphore.NewWeighted(queueRoom),
+	}
+}
+
+func queuesOf(server string) *serverQueues {
+	queues, _ := queuesByServer.LoadOrStore(server, newQueues())
+	return queues.(*serverQueues)
+}
+
+// turn is the right to send messages. It lapses when the server has not answered for the time after which a message
+// counts as lost. Its messages may then go on, but they no longer keep other zones waiting.
+type turn struct {
+	queues      *serverQueues
+	zone        rota.Name // empty: not known
+	leaveQueue  func()    // may be called several times
+	lapse       *time.Timer
+	hasLapsed   atomic.Bool
+	wasAnswered atomic.Bool
+}
+
+type turnKey struct{}
+
+// take waits until so many queries may be in flight, and returns a context that has the turn. The caller must end the turn.
+func (q *serverQueues) take(ctx context.Context, zone rota.Name, weight int64) (context.Context, *turn, error) {
+	queue, err := q.wait(ctx, zone, weight)
+	if err != nil {
+		return nil, nil, &provider.Reason{
+			Code: provider.CodeUnreachable, Transient: true, Zone: zone,
+			Text: "the time was over while the request waited behind other requests to the same server",
+		}
+	}
+	t := &turn{queues: q, zone: zone, leaveQueue: sync.OnceFunc(func() { queue.Release(weight) })}
+	t.lapse = time.AfterFunc(resend, func() {
+		t.hasLapsed.Store(true)
+		t.leaveQueue()
+	})
+	return context.WithValue(ctx, turnKey{}, t), t, nil
+}
+
+// wait returns the queue in which it has got room. A request changes to the queue of failovers while it is waiting, because
+// a zone cannot begin its failover before its running round has ended.
+func (q *serverQueues) wait(ctx context.Context, zone rota.Name, weight int64) (*semaphore.Weighted, error) {
+	if _, isSilent := q.silentZones.Load(zone); isSilent {
+		return q.unanswered, q.unanswered.Acquire(ctx, weight)
+	}
+	if failover := provider.FailoverSignal(ctx); failover.Err() == nil {
+		untilFailover, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(failover, cancel)()
+		if q.others.Acquire(untilFailover, weight) == nil {
+			return q.others, nil
+		}
+	}
+	return q.failovers, q.failovers.Acquire(ctx, weight)
+}
+
+// turnFor returns the turn of the context, or else waits for a turn for one message. The caller must call end.
+func (q *serverQueues) turnFor(ctx context.Context, m *dns.Msg) (t *turn, end func(), err error) {
+	if t, ok := ctx.Value(turnKey{}).(*turn); ok {
+		return t, func() {}, nil
+	}
+	zone, weight := rota.Name(""), int64(1)
+	if m.Opcode == dns.OpcodeUpdate {
+		zone, weight = rota.Name(m.Question[0].Name), updateWeight
+	}
+	if _, t, err = q.take(ctx, zone, weight); err != nil {
+		return nil, nil, err
+	}
+	return t, t.end, nil
+}
+
+func (t *turn) noteAnswer() {
+	t.wasAnswered.Store(true)
+	t.lapse.Reset(resend)
+}
+
+func (t *turn) end() {
+	t.lapse.Stop()
+	t.leaveQueue()
+	switch {
+	case t.wasAnswered.Load():
+		t.queues.silentZones.Delete(t.zone)
+	case t.hasLapsed.Load() && t.zone != "":
+		t.queues.silentZones.Store(t.zone, true)
+	}
+}

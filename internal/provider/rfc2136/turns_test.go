@@ -1,0 +1,131 @@
+package rfc2136
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
+)
+
+// readZones lets many zones read at once. Each read takes 100 ms, or 3 s if it gets no answer.
+func readZones(ctx context.Context, q *serverQueues, all *sync.WaitGroup, answered bool) {
+	for i := range 60 {
+		all.Go(func() {
+			_, turn, err := q.take(ctx, rota.Name(fmt.Sprintf("z%d.test.", i)), parallelQueries)
+			if err != nil {
+				return
+			}
+			defer turn.end()
+			if !answered {
+				time.Sleep(3 * time.Second)
+				return
+			}
+			time.Sleep(100 * time.Millisecond)
+			turn.noteAnswer()
+		})
+	}
+	synctest.Wait()
+}
+
+func TestWaitForTurn(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		answered      bool
+		failedBefore  bool          // the other zones have already had a turn
+		failoverAfter time.Duration // 0: never
+		want          time.Duration
+	}{
+		{name: "behind other zones", answered: true, want: 2 * time.Second},
+		{name: "until a failover waits", answered: true, failoverAfter: 250 * time.Millisecond, want: 250 * time.Millisecond},
+		{name: "behind zones that have just gone silent", want: 20 * resend},
+		{name: "behind zones that are known to be silent", failedBefore: true, want: 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := newQueues()
+				var all sync.WaitGroup
+				defer all.Wait()
+				if c.failedBefore {
+					readZones(t.Context(), q, &all, c.answered)
+					all.Wait()
+				}
+				readZones(t.Context(), q, &all, c.answered)
+				signal, fire := context.WithCancel(t.Context())
+				defer fire()
+				if c.failoverAfter > 0 {
+					time.AfterFunc(c.failoverAfter, fire)
+				}
+				start := time.Now()
+				_, turn, err := q.take(provider.WithFailoverSignal(t.Context(), signal), "example.test.", parallelQueries)
+				if err != nil {
+					t.Fatal(err)
+				}
+				turn.end()
+				if waited := time.Since(start); waited != c.want {
+					t.Errorf("waited for %v, want %v", waited, c.want)
+				}
+			})
+		})
+	}
+}
+
+// Each zone has its own backend here, as with publishers that are written as URLs.
+func TestQueriesInFlight(t *testing.T) {
+	t.Parallel()
+	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var mu sync.Mutex
+	inFlight, most := 0, 0
+	note := func(change int) {
+		mu.Lock()
+		defer mu.Unlock()
+		inFlight += change
+		most = max(most, inFlight)
+	}
+	server := &dns.Server{PacketConn: conn, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, m *dns.Msg) {
+		note(1)
+		time.Sleep(20 * time.Millisecond)
+		note(-1)
+		answer := new(dns.Msg).SetReply(m)
+		answer.Authoritative = true
+		w.WriteMsg(answer)
+	})}
+	go server.ActivateAndServe()
+	t.Cleanup(func() { conn.Close() })
+
+	const zones = 60
+	var all sync.WaitGroup
+	for i := range zones {
+		all.Go(func() {
+			zone := rota.Name(fmt.Sprintf("z%d.test.", i))
+			var keys []rota.Key
+			for j := range parallelQueries {
+				keys = append(keys, rota.Key{Name: rota.Name(fmt.Sprintf("s%d.%s", j, zone)), Type: rota.TypeA})
+			}
+			b, err := New(Options{Servers: []string{conn.LocalAddr().String()}, Timeout: timeouts.Patient})
+			if err == nil {
+				_, err = b.Read(t.Context(), zone, keys)
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	note(0)
+	// If this process is stopped for a moment, turns lapse, and their queries are repeated. That adds to the room.
+	if most > 3*queueRoom {
+		t.Errorf("the server had %d queries at once", most)
+	}
+}
