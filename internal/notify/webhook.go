@@ -56,6 +56,9 @@ func (w *Webhook) Keys(k settings.ReceiverKeys) {
 // Send sends a message.
 func (w *Webhook) Send(ctx context.Context, m Message) (string, error) {
 	r := request{body: w.body(m), secret: w.Secret}
+	if w.Format == FormatDiscord {
+		r.query = map[string]string{"wait": "true"} // Otherwise Discord reports success even if it has not saved the message.
+	}
 	if !w.Secret.IsZero() {
 		r.header = map[string]string{"Rota-Signature": sign(w.Secret, time.Now(), r.body)}
 	}

@@ -60,8 +60,10 @@ func TestWebhookFormats(t *testing.T) {
 		t.Run(format, func(t *testing.T) {
 			var body []byte
 			var header http.Header
+			var waits bool
 			s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				header = r.Header
+				waits = r.URL.Query().Get("wait") == "true"
 				body, _ = io.ReadAll(r.Body)
 			}))
 			defer s.Close()
@@ -74,6 +76,9 @@ func TestWebhookFormats(t *testing.T) {
 				t.Fatal(err)
 			}
 			judge(t, body, is)
+			if waits != (format == FormatDiscord) {
+				t.Errorf("the request has wait=true: %v", waits)
+			}
 			stamp, _, _ := strings.Cut(strings.TrimPrefix(header.Get("Rota-Signature"), "t="), ",")
 			var seconds int64
 			if err := json.Unmarshal([]byte(stamp), &seconds); err != nil || header.Get("Rota-Signature") != sign(secret, time.Unix(seconds, 0), body) {
