@@ -210,21 +210,30 @@ func (a *driver) call(ctx context.Context, method, path string, in any) ([]autoD
 // autoDNSPage is the number of zones on one page.
 const autoDNSPage = 1000
 
+// searchScope says whose zones a search lists.
+type searchScope bool
+
+const (
+	onlyOwn      searchScope = false
+	withSubUsers searchScope = true
+)
+
 // search lists the zones with one name, or all zones.
-func (a *driver) search(ctx context.Context, origin string) ([]autoDNSZone, error) {
+func (a *driver) search(ctx context.Context, origin string, scope searchScope) ([]autoDNSZone, error) {
 	type filter struct {
 		Key      string `json:"key"`
 		Value    string `json:"value"`
 		Operator string `json:"operator"`
 	}
 	type view struct {
-		Limit  int `json:"limit"`
-		Offset int `json:"offset"`
+		Limit    int  `json:"limit"`
+		Offset   int  `json:"offset"`
+		Children bool `json:"children"`
 	}
 	in := struct {
 		Filters []filter `json:"filters"`
 		View    view     `json:"view"`
-	}{Filters: []filter{}, View: view{Limit: autoDNSPage}}
+	}{Filters: []filter{}, View: view{Limit: autoDNSPage, Children: scope == withSubUsers}}
 	if origin != "" {
 		in.Filters = append(in.Filters, filter{"name", origin, "EQUAL"})
 	}
@@ -252,8 +261,23 @@ func (a *driver) search(ctx context.Context, origin string) ([]autoDNSZone, erro
 	return out, err
 }
 
+// Zones leaves out a zone of a sub-user that lies inside one of the user's own zones. Any sub-user can create such a
+// zone, and must not take over the user's names with it.
 func (a *driver) Zones(ctx context.Context) ([]rota.Name, error) {
-	list, err := a.search(ctx, "")
+	own, err := a.zoneNames(ctx, onlyOwn)
+	if err != nil {
+		return nil, err
+	}
+	all, err := a.zoneNames(ctx, withSubUsers)
+	if err != nil {
+		return nil, err
+	}
+	isInOwnZone := func(n rota.Name) bool { return slices.ContainsFunc(own, n.In) }
+	return append(own, slices.DeleteFunc(all, isInOwnZone)...), nil
+}
+
+func (a *driver) zoneNames(ctx context.Context, scope searchScope) ([]rota.Name, error) {
+	list, err := a.search(ctx, "", scope)
 	if err != nil {
 		return nil, err
 	}
@@ -274,7 +298,10 @@ func (a *driver) server(ctx context.Context, zone rota.Name) (string, error) {
 	if vns != "" {
 		return vns, nil
 	}
-	list, err := a.search(ctx, zone.Short())
+	list, err := a.search(ctx, zone.Short(), onlyOwn)
+	if err == nil && len(list) == 0 { // The user's own zone has precedence over that of a sub-user.
+		list, err = a.search(ctx, zone.Short(), withSubUsers)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -29,6 +29,9 @@ type fakeAutoDNS struct {
 	*providertest.Zone
 	www   bool // wwwInclude
 	loops bool // the list of zones begins again and again
+
+	ofSubUsers  []map[string]any // zones that only a search with view.children lists
+	isOfSubUser bool             // example.test is not among the user's own zones
 }
 
 const autoDNSSecret = "autodns-s3cret"
@@ -156,7 +159,10 @@ func (f *fakeAutoDNS) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (f *fakeAutoDNS) search(w http.ResponseWriter, body []byte) {
 	var in struct {
 		Filters []struct{ Key, Value, Operator string }
-		View    struct{ Limit, Offset int }
+		View    struct {
+			Limit, Offset int
+			Children      bool
+		}
 	}
 	if err := json.Unmarshal(body, &in); err != nil || in.View.Limit == 0 {
 		f.Zone.T.Errorf("a search of %s: %v", body, err)
@@ -166,6 +172,14 @@ func (f *fakeAutoDNS) search(w http.ResponseWriter, body []byte) {
 		map[string]any{"origin": providertest.UnreadableZone},
 		map[string]any{"origin": "test", "virtualNameServer": "a.ns14.net"},
 		map[string]any{"origin": "example.test", "virtualNameServer": "a.ns14.net"},
+	}
+	if f.isOfSubUser && !in.View.Children {
+		zones = nil
+	}
+	for _, z := range f.ofSubUsers {
+		if in.View.Children {
+			zones = append(zones, z)
+		}
 	}
 	if len(in.Filters) > 0 {
 		zones = slices.DeleteFunc(zones, func(z any) bool { return z.(map[string]any)["origin"] != in.Filters[0].Value })
@@ -400,7 +414,7 @@ func TestAutoDNSPace(t *testing.T) {
 		done := make(chan error, 20)
 		for i := range cap(done) {
 			go func() {
-				_, err := backends[i%2].(*rest.Backend).Driver.Zones(t.Context())
+				_, err := backends[i%2].(*rest.Backend).Driver.(*driver).search(t.Context(), "", onlyOwn)
 				done <- err
 			}()
 		}
@@ -455,6 +469,32 @@ func TestAutoDNSPages(t *testing.T) {
 	f.loops = true
 	if _, err := f.Backend(t).Zone(t.Context(), "www.example.test."); err == nil || provider.ReasonOf(err).Code != provider.CodeMalformed {
 		t.Errorf("a list of zones without end: %v", err)
+	}
+}
+
+func TestZonesOfSubUsers(t *testing.T) {
+	for name, c := range map[string]struct {
+		isOfSubUser bool
+		others      []map[string]any
+	}{
+		"a sub-user has the zone":         {isOfSubUser: true},
+		"a sub-user has a copy":           {others: []map[string]any{{"origin": "example.test", "virtualNameServer": "b.ns14.net"}}},
+		"a sub-user has a zone inside it": {others: []map[string]any{{"origin": "www.example.test", "virtualNameServer": "a.ns14.net"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFakeAutoDNS(t, "www.example.test. 60 IN A 192.0.2.1")
+			f.isOfSubUser, f.ofSubUsers = c.isOfSubUser, c.others
+			b := f.Backend(t)
+			www := rota.Key{Name: "www.example.test.", Type: rota.TypeA}
+			zone, err := b.Zone(t.Context(), www.Name)
+			if zone != "example.test." || err != nil {
+				t.Fatalf("the zone is %q: %v", zone, err)
+			}
+			have, err := b.Read(t.Context(), zone, []rota.Key{www})
+			if len(have.Sets) != 1 || err != nil {
+				t.Errorf("the zone has %v: %v", have.Sets, err)
+			}
+		})
 	}
 }
 
