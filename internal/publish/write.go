@@ -104,7 +104,7 @@ func (d desire) removesDeadIPv6(c rota.Change) bool {
 		return false
 	}
 	cname, _ := d.want(rota.Key{Name: name, Type: rota.TypeCNAME})
-	return sel.LeavesOutDeadIPv6(v) && len(cname.Set.Data) == 0
+	return sel.LostFamily() == rota.FamilyName(rota.TypeAAAA) && len(cname.Set.Data) == 0
 }
 
 // writeQueue contains the batches of changes that zone.write still has to send, and the results so far.
