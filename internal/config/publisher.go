@@ -303,7 +303,7 @@ func (b *publisherBuilder) raised(what string, ttl uint32, p *publisher, at *syn
 	switch {
 	case ttl < p.MinTTL:
 		least := formatDuration(time.Duration(p.MinTTL) * time.Second)
-		b.Warn(at.At, "write ttl: "+least, "%s will be published with TTL %s by publisher %q: %s takes no less", what, least, p.Name, p.Type)
+		b.Warn(at.At, "write ttl: "+least, "%s will be published with a TTL of at least %s by publisher %q: %s takes no less", what, least, p.Name, p.Type)
 	case p.kind.MaxTTL > 0 && ttl > p.kind.MaxTTL:
 		b.Fail(at.At, "write ttl: "+formatDuration(time.Duration(p.kind.MaxTTL)*time.Second), "%s has TTL %s, and publisher %q refuses it: %s takes no more than %s",
 			what, formatDuration(time.Duration(ttl)*time.Second), p.Name, p.Type, formatDuration(time.Duration(p.kind.MaxTTL)*time.Second))

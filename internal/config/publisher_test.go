@@ -86,7 +86,7 @@ func TestPublishersHaveDefaults(t *testing.T) {
 		},
 		"type: route53": {Settings: &route53.Options{Watch: true}, MaxRecords: 400},
 		"type: desec, token: {file: t}": {
-			Settings: &desec.Options{URL: "https://desec.io/api/v1", Token: token, MinTTL: 3600}, MinGap: 5 * time.Second, ReadEvery: 15 * time.Minute, MinTTL: 3600,
+			Settings: &desec.Options{URL: "https://desec.io/api/v1", Token: token, MinTTL: 900}, MinGap: 5 * time.Second, ReadEvery: 15 * time.Minute, MinTTL: 900,
 		},
 		"type: webhook, url: \"https://a.b/c\", secret: {file: base}": {Settings: &script.WebhookOptions{
 			URL: "https://a.b/c", Secret: text.NewSecret(secret64, "file:/etc/rota/base"), Timeout: 10 * time.Second,
@@ -276,8 +276,8 @@ func TestBadPublishers(t *testing.T) {
 func TestPublishersSayWhatTheyChange(t *testing.T) {
 	for in, want := range map[string]string{
 		"type: rfc2136, servers: a":                                                    `publisher "p" sends its updates unsigned (add key: NAME`,
-		"type: digitalocean, token: {file: t}":                                         `service "www.example.org" will be published with TTL 30s by publisher "p": digitalocean takes no less (write ttl: 30s)`,
-		"type: desec, token: {file: t}":                                                "with TTL 1h by",
+		"type: digitalocean, token: {file: t}":                                         `service "www.example.org" will be published with a TTL of at least 30s by publisher "p": digitalocean takes no less (write ttl: 30s)`,
+		"type: desec, token: {file: t}":                                                "with a TTL of at least 15m by",
 		"type: powerdns, url: \"http://192.0.2.1\", insecure: true, token: {file: t}":  "cross the network in the clear",
 		"type: powerdns, url: \"https://192.0.2.1\", insecure: true, token: {file: t}": "insecure has no effect",
 		"type: dynu, token: opensesame":                                                "a secret is written in the configuration itself",

@@ -173,7 +173,7 @@ func addWrittenZones(cfg *config.Config, p *readiness.Publisher, s publish.Statu
 			p.Zones = append(p.Zones, evidence.Zone(cfg, evidence.Unwatched(p.Name, z.Zone), nil))
 		}
 		written := &p.Zones[position[z.Zone]]
-		written.FixedTTLs, written.ChangedTTLs = z.AnyTTL, z.ChangedTTLs
+		written.FixedTTLs, written.ChangedTTLs, written.MinTTL = z.AnyTTL, z.ChangedTTLs, z.MinTTL
 		for _, set := range z.Unmanaged {
 			p.Unmanaged[set.Name] = set.Type
 		}

@@ -233,7 +233,7 @@ func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone 
 	view := status.PublishedZone{
 		Zone: z.Zone, Failures: z.Failures, Drift: z.Drift, Epoch: s.Term, Read: z.LastSuccess, Written: z.LastWrite, Took: z.Lag,
 		Records: z.Records, Notes: z.Notes, Held: z.Held, Settling: z.Settling, Unproven: z.Unproven, Waits: z.Waits, Unmanaged: z.Unmanaged,
-		SignsOfLife: z.SignsOfLife, Foreign: z.Foreign, AddressLimit: s.Capabilities.Addresses,
+		SignsOfLife: z.SignsOfLife, Foreign: z.Foreign, AddressLimit: s.Capabilities.Addresses, MinTTL: z.MinTTL,
 	}
 	if z.Damage != nil && s.Leading {
 		view.Damage, view.Damaged = text.Clean(z.Damage.Error()), z.Damaged

@@ -132,6 +132,9 @@ type Reading struct {
 
 	Unwritable []Unwritable // at the names that were asked for, as far as is known
 
+	Protections Protections // of the whole zone, as far as is known
+	MinTTL      uint32      // seconds; the zone's own minimum, which may exceed Capabilities.MinTTL; 0: none is known
+
 	Routed []RoutedRRset // of the Blocked names that could be written without them
 
 	Beside    []rota.RRset // TypesWithAddresses that the names have, and that were not asked for

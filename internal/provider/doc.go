@@ -8,6 +8,6 @@
 //
 //   - What a provider implements: backend.go, trial.go, requestcost.go, settings.go, reason.go, interruption.go
 //   - The fence record: fence.go
-//   - Records and changes: records.go, changes.go, effect.go, routed.go, addresslimit.go
+//   - Records and changes: records.go, changes.go, effect.go, routed.go, addresslimit.go, protections.go
 //   - What backends get from the node: command.go, tsig.go, servicestatus.go, routine.go, writer.go
 package provider

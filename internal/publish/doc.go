@@ -9,7 +9,7 @@
 //
 //   - The publisher, its status, and the instructions of operators: publisher.go, status.go, instructions.go
 //   - Which records are wanted, and the rules for each kind: records*.go
-//   - What a DNS cannot take, and its own routing records: providerlimits.go, import_routing.go
+//   - What a DNS cannot take, and its own routing records: providerlimits*.go, import_routing.go
 //   - Whether a discovered or registered name may become a service: newnames*.go
 //   - Planning the changes, also without a DNS: plan*.go, simulation.go
 //   - Safety limits, and stops of all writes: safety*.go, freeze_dryrun.go

@@ -38,6 +38,8 @@ type ZonePlan struct {
 	Unmanaged []rota.RRset `json:"unmanaged,omitempty"`
 	// Foreseen has the names at which the DNS would refuse a record that is needed only in an outage, such as a fallback.
 	Foreseen map[rota.Name]*provider.Reason `json:"-"`
+	// ProtectionsNotTried says why Foreseen may lack protected names. Nil: the DNS has not refused to show them.
+	ProtectionsNotTried *provider.Reason `json:"-"`
 	// Replacements is what an import would do with routing records. Only Publisher.Plan sets it.
 	Replacements []Replacement `json:"-"`
 
@@ -178,14 +180,15 @@ func (d desire) decide(zone rota.Name, have provider.Reading, left removals, now
 // decideUnblocked returns the changes that may be written now at the names that are not blocked.
 func (d desire) decideUnblocked(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
 	have = d.registry.blockUnknownOwners(have)
-	changeable := d.toChange()
+	changeable := d.toChange().withMinTTL(have.MinTTL)
 	p := changeable.plan(zone, have)
 	p = d.limit(p, indexOf(have.Sets), left, now) // The limits count the records of the whole zone.
 	p = d.fitChanges(p)
 	p = changeable.route(p)
 	p = changeable.derive(p, have)
 	p = changeable.register(p, have)
-	p.Foreseen = d.foreseenRefusals(have)
+	p.Foreseen = d.addProtected(d.foreseenRefusals(have), zone, have.Protections)
+	p.ProtectionsNotTried = have.Protections.NotTried
 	return p
 }
 

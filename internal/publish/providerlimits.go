@@ -23,6 +23,31 @@ func (o *Options) capabilities() provider.Capabilities {
 	return caps
 }
 
+// withMinTTL raises the wanted TTLs to the minimum of the zone, which is known only after a read.
+func (d desire) withMinTTL(least uint32) desire {
+	d.registry.ttl = max(d.registry.ttl, least)
+	if !d.wantsTTLBelow(least) {
+		return d
+	}
+	d.wants = slices.Clone(d.wants) // Other desires share them.
+	for i := range d.wants {
+		d.wants[i].Set.TTL = max(d.wants[i].Set.TTL, least)
+	}
+	return d
+}
+
+func (d desire) wantsTTLBelow(least uint32) bool {
+	return least > d.caps.MinTTL && slices.ContainsFunc(d.wants, func(w selection.Want) bool { return w.Set.TTL < least })
+}
+
+// notesOnMinTTL says that TTLs are raised further than the configuration shows.
+func (d desire) notesOnMinTTL(least uint32) []string {
+	if !d.wantsTTLBelow(least) {
+		return nil
+	}
+	return []string{fmt.Sprintf("the provider takes no TTL below %d seconds in this zone, so rota raises shorter TTLs", least)}
+}
+
 // fitWants cuts the addresses of each want to the limit of the DNS. It may change wants.
 func (d desire) fitWants(wants []selection.Want) []selection.Want {
 	for i, w := range wants {

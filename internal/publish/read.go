@@ -190,7 +190,7 @@ func (l *lastRead) add(keys []rota.Key, r provider.Reading) {
 	wasReadAgain := func(x provider.Unwritable) bool { return asked[x.Key] }
 	next.Unwritable = append(slices.DeleteFunc(slices.Clone(l.have.Unwritable), wasReadAgain), r.Unwritable...)
 	next.OnlyAsked = r.OnlyAsked
-	next.Proxied = r.Proxied // It covers the whole zone.
+	next.Proxied, next.Protections, next.MinTTL = r.Proxied, r.Protections, r.MinTTL // These cover the whole zone.
 	maps.Copy(next.Blocked, l.have.Blocked)
 	maps.DeleteFunc(next.Blocked, func(n rota.Name, _ *provider.Reason) bool { return names[n] })
 	maps.Copy(next.Blocked, r.Blocked)

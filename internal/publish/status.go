@@ -60,6 +60,7 @@ type ZoneStatus struct {
 
 	AnyTTL      map[rota.Key]bool   `json:"-"` // as in the last provider.Reading; do not change it
 	Proxied     map[rota.Name]bool  `json:"-"` // likewise
+	MinTTL      uint32              `json:"-"` // likewise
 	ChangedTTLs map[rota.Key]uint32 `json:"-"` // what the DNS has made of the wanted TTLs, if they differ; do not change it
 }
 
@@ -195,6 +196,7 @@ func (z *zone) noteOutcome(d desire, whole *provider.Reason, names []*provider.R
 // showPlan copies the findings of a plan into the status. The caller must lock z.mu.
 func (z *zone) showPlan(d desire, have provider.Reading, plan ZonePlan) {
 	z.status.AnyTTL = have.AnyTTL
+	z.status.MinTTL = have.MinTTL
 	z.status.Drift = plan.drift()
 	z.status.Held = plan.Held
 	z.status.Settling = plan.Settling
@@ -202,5 +204,6 @@ func (z *zone) showPlan(d desire, have provider.Reading, plan ZonePlan) {
 	z.status.Foreseen = plan.Foreseen
 	notes := notesOn(plan.strangers)
 	notes = append(notes, d.notesOnAliases(z.name, d.refusedAliases(have))...)
+	notes = append(notes, d.notesOnMinTTL(have.MinTTL)...)
 	z.setNotes(&z.status.Notes, notes)
 }

@@ -24,6 +24,8 @@ type Publisher struct {
 	DryRun    bool
 	Primaries []Primary // none: it sends no dynamic updates
 
+	ZoneMinTTLs map[rota.Name]uint32 // the minimums of single zones, which only a running node knows
+
 	Routes *settings.RouteLimits // nil: its DNS does not answer by area or weight
 
 	WritesAlone  bool          // it has without_leader: failover
@@ -196,7 +198,7 @@ func (r *Run) publisher(name string) *publisher {
 func (r *Run) Published(publisher string, k rota.Key) rota.RRset {
 	p := r.publisher(publisher)
 	set := p.planner.RRset(k)
-	set.TTL = max(set.TTL, p.MinTTL)
+	set.TTL = max(set.TTL, p.MinTTL, p.ZoneMinTTLs[p.ZoneOf(k.Name)])
 	return set
 }
 

@@ -54,6 +54,7 @@ type PublishedZone struct {
 	Waits     map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change
 
 	AddressLimit provider.AddressLimit `json:"-"`
+	MinTTL       uint32                `json:"-"` // as in provider.Reading
 
 	SignsOfLife []rota.SignOfLife    `json:"-"` // without a leader
 	Foreign     []rota.ForeignChange `json:"-"` // that rota has undone lately, the newest first

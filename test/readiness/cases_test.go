@@ -253,6 +253,7 @@ func TestInstallations(t *testing.T) {
 		})},
 		{name: "a primary without an address", edits: edits(primariesAt("")), want: "ready ?dns"},
 		{name: "the provider raises the TTL", want: "not_ready long_ttl", edits: edits(func(f *readiness.Facts) { f.Publishers[0].MinTTL = 3600 })},
+		{name: "the zone raises the TTL", want: "not_ready long_ttl", edits: edits(func(f *readiness.Facts) { f.Publishers[0].Zones[0].MinTTL = 3600 })},
 		{name: "a refused name", want: "not_ready cannot_write!", edits: edits(func(f *readiness.Facts) {
 			f.Publishers[0].Refused = map[rota.Name]readiness.Evidence{www: {Result: readiness.Fails}}
 		})},

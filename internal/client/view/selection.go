@@ -137,7 +137,8 @@ func writeAnswer(b *strings.Builder, x *status.ServiceView, state string, now ti
 	if x.ClientsUnknown() {
 		answer = status.WantedText(cmp.Or(humanize.Few(x.ShownWanted(), " "), "no address"))
 	}
-	fmt.Fprintf(b, "%s: %s, %d of %s up\n%s (ttl %d)", x.Service, state, x.Up, humanize.Count(x.Endpoints, "endpoint"), answer, x.TTL)
+	ttl := max(x.TTL, x.Served.TTL) // A provider may have raised the configured TTL.
+	fmt.Fprintf(b, "%s: %s, %d of %s up\n%s (ttl %d)", x.Service, state, x.Up, humanize.Count(x.Endpoints, "endpoint"), answer, ttl)
 	if !x.Changed.IsZero() && !x.ClientsGetOther() {
 		fmt.Fprintf(b, " for %s", Age(x.LastChange(), now))
 	}

@@ -386,6 +386,9 @@ func (p *Provider) tryZones(ctx context.Context, cfg *config.Config, zones []*Pr
 		if z.Error != "" || len(z.Names) == 0 {
 			continue
 		}
+		for _, name := range z.Names {
+			ttls[name] = max(ttls[name], z.minTTL)
+		}
 		found := firststeps.TTLs(z.setsWithOwnTTL(), ttls)
 		serials := p.serialsAround(ctx, z.Zone, func() {
 			found = append(found, p.writeFindings(ctx, z, write)...)

@@ -120,7 +120,7 @@ func publisherFacts(ctx context.Context, cfg *config.Config, o DoctorOptions, tr
 	for _, t := range tried {
 		z := zones[t.provider.Name][t.Zone]
 		delete(zones[t.provider.Name], t.Zone)
-		z.Write, z.FixedTTLs = t.write, t.anyTTL
+		z.Write, z.FixedTTLs, z.MinTTL = t.write, t.anyTTL, t.minTTL
 		group.Go(func() error {
 			z.Delegation = t.settleDelegation(ctx, o, z.Delegation)
 			if t.fixedSerial.Cure != "" && !t.mayShareServers(tried) {

@@ -98,9 +98,7 @@ func planFindings(ctx context.Context, cfg *config.Config, p *Provider, zones []
 			owners = append(owners, fence.Owner, cmp.Or(fence.ID, fence.Owner))
 		}
 	}
-	if _, sendsUpdates := p.updater(); sendsUpdates {
-		ctx = provider.WithThorough(ctx) // only such a read asks for the records that would be in the way of a fallback
-	}
+	ctx = provider.WithThorough(ctx) // Only such a read asks for everything that would be in the way of a failover.
 	plan, err := publish.New(publish.Options{
 		Name: p.Name, Backend: p.Backend, Source: fixedState{st}, Registry: p.registry, SameType: build.SameType(cfg, p.Publisher),
 		MaxRecords: p.MaxRecords,
@@ -133,6 +131,12 @@ func zonePlanFindings(about string, z publish.ZonePlan, st *state.State) (out []
 	}
 	for _, name := range slices.Sorted(maps.Keys(z.Foreseen)) {
 		out = append(out, firststeps.CannotWrite(about, text.Clean(publish.DescribeForeseen(z.Foreseen[name])), "").Passing())
+	}
+	if r := z.ProtectionsNotTried; r != nil {
+		out = append(out, firststeps.Finding{
+			NotTried: true, About: about, Cure: r.Advice,
+			Text: "rota could not ask whether records of " + z.Zone.Short() + " are protected: " + text.Clean(r.Text),
+		})
 	}
 	for _, r := range z.Reasons {
 		// These end by themselves, or by a command that needs a running rota.

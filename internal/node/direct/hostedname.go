@@ -37,7 +37,7 @@ func (p *Provider) Find(ctx context.Context, name rota.Name) (*NameInDNS, error)
 	if p.Read(ctx, z); z.Error != "" {
 		return nil, errors.New(z.Error)
 	}
-	out := &NameInDNS{Zone: z.Zone, MinTTL: max(p.MinTTL, p.Backend.Capabilities().MinTTL)}
+	out := &NameInDNS{Zone: z.Zone, MinTTL: max(p.MinTTL, p.Backend.Capabilities().MinTTL, z.minTTL)}
 	for _, set := range z.Sets {
 		out.Proxied = out.Proxied || p.Type == "cloudflare" && z.anyTTL[set.Key()] // only its proxy takes over the TTL
 		for _, data := range set.Data {

@@ -65,6 +65,7 @@ type ProviderZone struct {
 
 	Sets   []rota.RRset      `json:"-"`
 	anyTTL map[rota.Key]bool // RRsets whose TTL the provider chooses
+	minTTL uint32            // as in provider.Reading
 
 	fixedSerial provider.FixedSerial
 	blocked     []provider.Refusal // the names that cannot be written, if the rest of the zone is fine; Error has them all
@@ -141,7 +142,7 @@ func (p *Provider) Read(ctx context.Context, z *ProviderZone) {
 		return
 	}
 	z.noteBlocked(have.Blocked)
-	z.Sets, z.anyTTL = have.Sets, have.AnyTTL
+	z.Sets, z.anyTTL, z.minTTL = have.Sets, have.AnyTTL, have.MinTTL
 	for _, s := range have.Sets {
 		if s.Key() != fence {
 			continue

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // What a follower knows beside the state changes the forecast.
@@ -59,6 +60,37 @@ func TestPresentCounts(t *testing.T) {
 		}
 		if got := fmt.Sprintf("%s %+v", f.Summary(), f); !strings.Contains(got, c.want) {
 			t.Errorf("%s: want %q in %.600s", c.step, c.want, got)
+		}
+	}
+}
+
+func TestMinimumTTLOfAZoneCounts(t *testing.T) {
+	const text = `
+node: {name: a}
+publish: {bind: {type: rfc2136, servers: 192.0.2.53}}
+services: {www.example.org: {endpoints: [192.0.2.1, 192.0.2.2], publish: bind, check: 'http://{}/'}}
+`
+	cfg, err := config.Parse("rota.yaml", []byte(text), build.WithKinds(config.Options{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	o, err := scenario.Begin(scenario.FromConfig(cfg, scenario.Facts{Nodes: []scenario.Node{{Name: "a"}}}), scenario.Latest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for zone, counts := range map[rota.Name]bool{"example.org.": true, "example.net.": false} {
+		zones := []status.PublishedZone{{Zone: zone, State: status.ZoneInStep, MinTTL: 3600}}
+		p := Present{
+			Now: o.Now(), Config: cfg, Leads: true, Members: []cluster.Member{{Name: "a", Voter: true}},
+			Publishers: []status.PublisherStatus{{Publisher: "bind", Zones: zones}},
+		}
+		question := api.Question{State: o.State(), Steps: []string{"down 192.0.2.1"}, CheckTarget: func(string) error { return nil }}
+		f, err := Make(t.Context(), question, p)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(f.Summary(), "up to 1h") != counts {
+			t.Errorf("with a minimum of an hour in %s: %s", zone, f.Summary())
 		}
 	}
 }

@@ -45,6 +45,7 @@ func (s *simulation) resume(p Present) error {
 	for i := range in.Publishers {
 		x := &in.Publishers[i]
 		x.Zones = p.zoneNames(x)
+		x.ZoneMinTTLs = p.zoneMinTTLs(x.Name)
 		live.Records[x.Name] = p.recordsNotInSync(st, x)
 		if slices.ContainsFunc(p.zones(x.Name), p.isUnwritable) {
 			faults = append(faults, scenario.Step{Verb: scenario.Refuse, Targets: []string{"publisher:" + x.Name}})
@@ -152,6 +153,14 @@ func (p Present) zoneNames(x *scenario.Publisher) []rota.Name {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+func (p Present) zoneMinTTLs(publisher string) map[rota.Name]uint32 {
+	out := map[rota.Name]uint32{}
+	for _, z := range p.zones(publisher) {
+		out[z.Zone] = z.MinTTL
+	}
+	return out
 }
 
 // recordsNotInSync returns what was last read of the zones that may differ from the state. An empty set comes first for each that is wanted: it may be missing.

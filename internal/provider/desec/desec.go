@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/provider"
@@ -28,14 +29,14 @@ var Kind = settings.PublisherKind{
 
 const (
 	deSECURL    = "https://desec.io/api/v1"
-	deSECMinTTL = 3600 // which new accounts have
+	deSECMinTTL = 900 // which new domains have
 )
 
 // Options say how deSEC's API is reached. URL and Token must be set.
 type Options struct {
 	URL     string
 	Token   text.Secret   // of the account
-	MinTTL  uint32        // seconds, the least that the account's domains may have; 0: deSECMinTTL
+	MinTTL  uint32        // seconds, the least that rota writes, even if a domain allows less; 0: deSECMinTTL
 	Timeout time.Duration // of one request; 0: 15 seconds
 	Proxy   text.Secret   // see rest.UseProxy
 
@@ -46,7 +47,7 @@ type Options struct {
 func (o *Options) Keys(k settings.PublisherKeys) {
 	k.API(&o.URL, &o.Proxy)
 	k.Token(&o.Token)
-	k.MinTTL(&o.MinTTL, "The least TTL that the account's domains may have.")
+	k.MinTTL(&o.MinTTL, "The least TTL that rota writes. A domain with a higher minimum gets that minimum.")
 	k.Zones()
 }
 
@@ -69,7 +70,8 @@ func New(o Options) (provider.Backend, error) {
 		return nil, err
 	}
 	r.SetLimits(token, deSECLimits)
-	return rest.NewBackend(&driver{rest: r, minTTL: cmp.Or(o.MinTTL, deSECMinTTL)}, 0), nil
+	d := &driver{rest: r, minTTL: cmp.Or(o.MinTTL, deSECMinTTL), minTTLs: map[rota.Name]uint32{}}
+	return rest.NewBackend(d, 0), nil
 }
 
 // deSECLimits returns the documented limits: for all requests of an account, for its reads, and for its writes to
@@ -84,14 +86,20 @@ func deSECLimits(r *http.Request) []rest.RequestKind {
 	return []rest.RequestKind{all, {Name: "writes to " + domain, Limits: []rest.Limit{{Most: 2, Per: time.Second}, {Most: 15, Per: time.Minute}, {Most: 100, Per: time.Hour}, {Most: 300, Per: 24 * time.Hour}}}}
 }
 
-// driver calls the API. It keeps nothing.
+// driver calls the API.
 type driver struct {
 	rest   *rest.Client
-	minTTL uint32
+	minTTL uint32 // of all domains, from the configuration
+
+	mu           sync.Mutex           // guards what follows
+	minTTLs      map[rota.Name]uint32 // by domain
+	domainsAsked time.Time
+	mustAsk      bool // a write would probably be refused without a new list of domains
 }
 
 type deSECDomain struct {
-	Name string `json:"name"`
+	Name   string `json:"name"`
+	MinTTL uint32 `json:"minimum_ttl"`
 }
 
 type deSECRRset struct {
@@ -154,16 +162,20 @@ func (d *driver) Capabilities() provider.Capabilities {
 func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 	domains, err := deSECList[deSECDomain](ctx, d.rest, "/domains/")
 	if err != nil {
+		d.noteDomains(nil)
 		return nil, err
 	}
 	var out []rota.Name
+	minTTLs := map[rota.Name]uint32{}
 	for _, z := range domains {
 		n, err := rest.ParseName(z.Name)
 		if err != nil {
 			continue // no service can have such a name
 		}
 		out = append(out, n)
+		minTTLs[n] = z.MinTTL
 	}
+	d.noteDomains(minTTLs)
 	return out, nil
 }
 
@@ -187,15 +199,17 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 			out = append(out, rest.NewRecord(n, s.Type, s.TTL, data))
 		}
 	}
+	d.learnMinTTL(ctx, zone, out)
 	return out, nil
 }
 
 func (d *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Record) error {
+	minTTL := max(d.minTTL, d.MinTTL(b.Zone))
 	var sets []deSECRRset
 	for _, c := range rest.WithVersionBits(b, held) {
 		s := deSECRRset{Subname: rest.Relative(b.Zone, c.Key().Name), Type: provider.Mnemonic(c.Key().Type), Records: []string{}}
 		if len(c.New.Data) > 0 {
-			s.TTL, s.Records = max(c.New.TTL, d.minTTL), c.New.Data
+			s.TTL, s.Records = max(c.New.TTL, minTTL), c.New.Data
 		}
 		sets = append(sets, s)
 	}

@@ -28,10 +28,13 @@ type fakeDeSEC struct {
 	*providertest.Front
 	t testing.TB
 
-	mu     sync.Mutex // guards what follows
-	stored map[[2]string]desecSet
-	listed bool
-	whole  bool // lists have one page
+	mu          sync.Mutex // guards what follows
+	stored      map[[2]string]desecSet
+	listed      bool
+	whole       bool // lists have one page
+	minTTL      int  // of example.test
+	domainLists int  // requests for the list of domains
+	patches     int  // including the refused ones
 
 	unpaced bool // its backends do not wait between the small pages
 }
@@ -48,7 +51,7 @@ type desecSet struct {
 }
 
 func newFakeDeSEC(t testing.TB) providertest.API {
-	f := &fakeDeSEC{t: t, stored: map[[2]string]desecSet{}}
+	f := &fakeDeSEC{t: t, stored: map[[2]string]desecSet{}, minTTL: 900}
 	f.Front = &providertest.Front{Handler: f, Changes: func(r *http.Request, _ []byte) bool { return r.Method != http.MethodGet }}
 	f.Edit("example.test.", providertest.Foreign, nil)
 	return f
@@ -140,7 +143,8 @@ func (f *fakeDeSEC) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case r.Method == http.MethodGet && r.URL.Path == "/api/v1/domains/":
-		servePage(f, w, r, []map[string]any{{"name": "example.test", "minimum_ttl": 3600}, {"name": providertest.UnicodeZone}, {"name": providertest.UnreadableZone}, {"name": "other.test", "minimum_ttl": 60}})
+		f.domainLists++
+		servePage(f, w, r, []map[string]any{{"name": "example.test", "minimum_ttl": f.minTTL}, {"name": providertest.UnicodeZone}, {"name": providertest.UnreadableZone}, {"name": "other.test", "minimum_ttl": 60}})
 	case r.Method == http.MethodGet && r.URL.Path == "/api/v1/domains/example.test/rrsets/":
 		f.listed = true
 		var all []desecSet
@@ -156,6 +160,7 @@ func (f *fakeDeSEC) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		servePage(f, w, r, all)
 	case r.Method == http.MethodPatch && r.URL.Path == "/api/v1/domains/example.test/rrsets/":
+		f.patches++
 		f.patch(w, r)
 	default:
 		w.WriteHeader(http.StatusNotFound)
@@ -233,8 +238,8 @@ func (f *fakeDeSEC) patch(w http.ResponseWriter, r *http.Request) {
 			say(i, "ttl", "This field is required.")
 			continue
 		}
-		if *x.TTL < 3600 {
-			say(i, "ttl", "Ensure this value is greater than or equal to 3600.")
+		if *x.TTL < f.minTTL {
+			say(i, "ttl", "Ensure this value is greater than or equal to %d.", f.minTTL)
 		}
 		next[k] = f.set(*x.Subname, x.Type, *x.TTL, x.Records)
 	}

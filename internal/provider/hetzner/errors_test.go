@@ -26,7 +26,7 @@ func TestErrorCodes(t *testing.T) {
 		{Status: 400, Body: errorBody("json_error"), Code: provider.CodeUnsupported},
 		{Status: 401, Body: errorBody("unauthorized"), Code: provider.CodeDenied, Advice: "token of the project"},
 		{Status: 401, Body: errorBody("token_readonly"), Code: provider.CodeDenied, Advice: "Read & Write"},
-		{Status: 403, Body: errorBody("forbidden"), Code: provider.CodeDenied},
+		{Status: 403, Body: errorBody("forbidden"), Code: provider.CodeDenied, Advice: "Read & Write"},
 		{Status: 403, Body: errorBody("maintenance"), Code: provider.CodeServfail, Transient: true, Advice: "maintenance"},
 		{Status: 403, Body: errorBody("resource_limit_exceeded"), Code: provider.CodeQuota},
 		{Status: 404, Body: errorBody("not_found"), Code: provider.CodeNoZone},

@@ -35,6 +35,8 @@ const (
 	hetznerFollowed = 25 // actions of a zone; they fit on one page
 )
 
+const protectionAdvice = "switch off the protection of these records in the Hetzner Console"
+
 // Options say how to reach one project of Hetzner's Cloud API (https://docs.hetzner.cloud/reference/cloud). All but Proxy must be set.
 type Options struct {
 	URL    string
@@ -58,8 +60,9 @@ func (o *Options) Open(provider.Common) (provider.Backend, error) { return New(*
 type driver struct {
 	rest *rest.Client
 
-	mu      sync.Mutex             // guards what follows
-	running map[rota.Name][]string // by zone, the ids of the newest actions whose end is not known
+	mu        sync.Mutex                                  // guards what follows
+	running   map[rota.Name][]string                      // by zone, the ids of the newest actions whose end is not known
+	protected map[rota.Name]map[rota.Key]*provider.Reason // by zone, as of the last list
 }
 
 // New returns a Backend for the primary zones of a project.
@@ -85,7 +88,8 @@ func New(o Options) (provider.Backend, error) {
 		return nil, err
 	}
 	r.SetLimits(token, rest.LimitedTo(rest.Limit{Most: 3600, Per: time.Hour}))
-	return rest.NewBackend(&driver{rest: r, running: map[rota.Name][]string{}}, rest.DefaultSettle), nil
+	d := &driver{rest: r, running: map[rota.Name][]string{}, protected: map[rota.Name]map[rota.Key]*provider.Reason{}}
+	return rest.NewBackend(d, rest.DefaultSettle), nil
 }
 
 func (*driver) NamesAtOnce() int { return rest.UsualNamesAtOnce }
@@ -117,7 +121,7 @@ func explainHetzner(a *rest.Answer) *provider.Reason {
 	switch said.Error.Code {
 	case "unauthorized":
 		r.Advice = "use a token of the project in the Hetzner Console; those of the former DNS Console do not work"
-	case "token_readonly":
+	case "forbidden", "token_readonly":
 		r.Advice = "use a token with the permission Read & Write"
 	case "maintenance": // HTTP 403
 		return rest.TemporaryFault(r.Text, "Hetzner is doing maintenance")
@@ -130,7 +134,7 @@ func explainHetzner(a *rest.Answer) *provider.Reason {
 	case "conflict", "locked":
 		r.Code, r.Transient, r.Advice = provider.CodeMoving, true, "another change of the zone is running; rota tries again"
 	case "protected":
-		r.Code, r.Advice = provider.CodeDenied, "switch off the protection of these records in the Hetzner Console"
+		r.Code, r.Advice = provider.CodeDenied, protectionAdvice
 	case "resource_limit_exceeded":
 		r.Code, r.Advice = provider.CodeQuota, "remove records, or ask Hetzner for a higher limit"
 	case "incorrect_zone_mode":
@@ -149,6 +153,10 @@ type hetznerPage struct {
 		Type    string         `json:"type"`
 		TTL     uint32         `json:"ttl"` // 0: the default of the zone
 		Records []hetznerValue `json:"records"`
+
+		Protection struct {
+			Change bool `json:"change"`
+		} `json:"protection"`
 	} `json:"rrsets"`
 	Meta struct {
 		Pagination *struct {
@@ -200,6 +208,7 @@ func (h *driver) Zones(ctx context.Context) (out []rota.Name, _ error) {
 func hetznerPath(zone rota.Name) string { return "/zones/" + url.PathEscape(zone.Short()) + "/rrsets" }
 
 func (h *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) (out []rest.Record, _ error) {
+	protected := map[rota.Key]*provider.Reason{}
 	err := h.pages(ctx, hetznerPath(zone), url.Values{"per_page": {"100"}}, func(page *hetznerPage) {
 		for _, set := range page.RRsets {
 			name, err := rest.InZone(zone, set.Name)
@@ -210,10 +219,29 @@ func (h *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) (out [
 				e := rest.NewRecord(name, set.Type, set.TTL, rest.CompleteAlias(zone, set.Type, r.Value))
 				e.ID = r.Value
 				out = append(out, e)
+				if set.Protection.Change {
+					protected[e.Key] = &provider.Reason{
+						Code: provider.CodeDenied, Zone: zone, Name: name, Advice: protectionAdvice,
+						Text: fmt.Sprintf("Hetzner protects its %s records against changes", e.Key.Type),
+					}
+				}
 			}
 		}
 	})
-	return out, err
+	if err != nil {
+		return nil, err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.protected[zone] = protected
+	return out, nil
+}
+
+// Protections makes this a rest.ProtectingDriver. It needs no request, because every list shows the protections.
+func (h *driver) Protections(_ context.Context, zone rota.Name) provider.Protections {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return provider.Protections{NoChange: h.protected[zone]}
 }
 
 func (h *driver) DefaultTTL(ctx context.Context, zone rota.Name) (uint32, error) {

@@ -31,6 +31,8 @@ type fakeHetzner struct {
 	token  string
 	delay  time.Duration // until an action has its effect
 	status atomic.Value  // of all actions when they are asked for; not set: success
+
+	protected atomic.Value // the name and type of an RRset that lists show as protected
 }
 
 func newFakeHetzner(t testing.TB, lines ...string) *fakeHetzner {
@@ -94,6 +96,7 @@ func (f *fakeHetzner) rrsets() (out []map[string]any) {
 		set := sets[[2]string{r.Name, r.Type}]
 		if set == nil {
 			set = map[string]any{"name": cmp.Or(f.Rel(r.Name), "@"), "type": r.Type, "ttl": r.TTL, "records": []any{}}
+			set["protection"] = map[string]bool{"change": f.protected.Load() == r.Name+" "+r.Type}
 			sets[[2]string{r.Name, r.Type}], out = set, append(out, set)
 		}
 		set["records"] = append(set["records"].([]any), map[string]string{"value": r.Data})

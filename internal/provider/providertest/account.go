@@ -72,6 +72,7 @@ type Account struct {
 	Limits    func(*http.Request) map[string][]Limit
 	Idle      time.Duration // how long nothing changes: the period of the longest limit; 0: an hour
 	PerChange int           // most requests for one change
+	Hourly    int           // requests for each zone and hour, beside the routine reads
 
 	WriteTime time.Duration // of a request that changes something
 	Failover  time.Duration // most time until 200 names have their standby
@@ -146,7 +147,7 @@ func RequestLimits(t *testing.T, x Account) {
 			t.Error("the endpoint that died is still published after 5 s")
 		}
 		t.Logf("%d requests in %v at rest, %d for a change", after-before, idle, change-mine)
-		looks := 10 * int(idle/x.Kind.ReadEvery)
+		looks := 10 * (int(idle/x.Kind.ReadEvery) + x.Hourly*int(idle/time.Hour))
 		if refused > 0 || after-before > looks*11/10+1 || change-mine > x.PerChange {
 			t.Errorf("%d requests at rest, want about %d; %d for a change, want at most %d; %d refused", after-before, looks, change-mine, x.PerChange, refused)
 		}

@@ -180,6 +180,12 @@ func (l *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 		isOfOtherName := func(x provider.Unwritable) bool { return !slices.Contains(keys, x.Key) }
 		have.Unwritable = slices.DeleteFunc(d.Unwritable(zone), isOfOtherName)
 	}
+	if d, ok := l.Driver.(ProtectingDriver); ok {
+		have.Protections = d.Protections(ctx, zone)
+	}
+	if d, ok := l.Driver.(MinTTLDriver); ok {
+		have.MinTTL = d.MinTTL(zone)
+	}
 	if d, ok := l.Driver.(SharedListDriver); ok {
 		have.Listed = d.ListedAt(zone)
 	}
@@ -193,6 +199,18 @@ func (l *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 type RefusingDriver interface {
 	// Unwritable returns a new slice with what the last List of a zone has shown.
 	Unwritable(zone rota.Name) []provider.Unwritable
+}
+
+// ProtectingDriver is a Driver for a provider at which records can be protected against changes.
+type ProtectingDriver interface {
+	// Protections is called after List. It may send requests only in a routine read.
+	Protections(ctx context.Context, zone rota.Name) provider.Protections
+}
+
+// MinTTLDriver is a Driver for a provider at which each zone has a minimum TTL of its own.
+type MinTTLDriver interface {
+	// MinTTL returns Reading.MinTTL as of the last List. It sends no request.
+	MinTTL(zone rota.Name) uint32
 }
 
 // ListZone returns the records of a zone that have one of the types, each as an RRset of its own. The list may be

@@ -110,7 +110,7 @@ func New(o Options) (provider.Backend, error) {
 	})
 	d := &driver{
 		o: o, api: api, who: who, account: rest.AccountOf("route53 "+o.Endpoint, o.account()), ids: map[rota.Name][]hostedZone{},
-		syncs: map[rota.Name]*route53Sync{},
+		syncs: map[rota.Name]*route53Sync{}, protections: map[rota.Name]knownProtections{},
 	}
 	return rest.NewBackend(d, 0), nil
 }
@@ -161,9 +161,10 @@ type driver struct {
 	who     *renewedCredentials
 	account *rest.Account
 
-	mu    sync.Mutex // guards what follows
-	ids   map[rota.Name][]hostedZone
-	syncs map[rota.Name]*route53Sync
+	mu          sync.Mutex // guards what follows
+	ids         map[rota.Name][]hostedZone
+	syncs       map[rota.Name]*route53Sync
+	protections map[rota.Name]knownProtections
 }
 
 // hostedZone is one of the zones of a name.
@@ -566,17 +567,17 @@ func route53Reason(err error, changes bool) error {
 		if b, ok := errors.AsType[*types.InvalidChangeBatch](err); ok {
 			said += " " + strings.Join(b.Messages, " ")
 		}
-		for _, moved := range []string{"was not found", "do not match", "already exists"} {
-			if strings.Contains(said, moved) {
-				return fmt.Errorf("%w: %s", provider.ErrChanged, text.CleanReason("%s", said))
-			}
-		}
+		says := func(words string) bool { return strings.Contains(said, words) }
 		r.Transient = false
 		r.Text = text.CleanReason("Route 53 says: %s", said)
-		switch {
-		case strings.Contains(said, "conflicts with other records"):
+		switch advice := adviceOnProtection(said); {
+		case advice != "":
+			say(provider.CodeUnsupported, advice)
+		case says("was not found"), says("do not match"), says("already exists"):
+			return fmt.Errorf("%w: %s", provider.ErrChanged, text.CleanReason("%s", said))
+		case says("conflicts with other records"):
 			say(provider.CodeOther, "remove the other records, or use no alias, fallback or Kubernetes target for this name")
-		case strings.Contains(said, "is not permitted in zone"):
+		case says("is not permitted in zone"):
 			say(provider.CodeNotZone, "check the zone of the service")
 		default:
 			say(provider.CodeUnsupported, "see what Route 53 says")

@@ -61,6 +61,11 @@ type fakeRoute53 struct {
 	pending int       // times that a change is not everywhere yet
 	trouble [3]string // HTTP status, code and message that every request is answered with; empty: none
 	pause   string    // Retry-After of trouble
+
+	protected map[string]string // the comments of protections, by name and type
+	guardrail string            // the status of ACTIVE_RECORD_CHECK; empty: the zone has no features
+	denied    []string          // which of the requests for protections the policy does not allow
+	questions int               // requests for protections and guardrails
 }
 
 type r53Set struct {
@@ -193,6 +198,8 @@ func (f *fakeRoute53) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			`<HostedZone><Id>/hostedzone/Z5</Id><Name>`+providertest.UnreadableZone+`</Name></HostedZone>`+
 			`<HostedZone><Id>/hostedzone/Z6</Id><Name>www.example.test.</Name><Config><PrivateZone>true</PrivateZone></Config></HostedZone>`+
 			`</HostedZones><IsTruncated>false</IsTruncated><MaxItems>100</MaxItems></ListHostedZonesResponse>`)
+	case r.Method == http.MethodGet && (path == pathOfGuardrails || path == pathOfProtections):
+		f.showProtections(w, r, path)
 	case r.Method == http.MethodGet && path == "/hostedzone/Z1/rrset":
 		f.list(w, r)
 	case r.Method == http.MethodPost && path == "/hostedzone/Z1/rrset":
@@ -320,7 +327,10 @@ func (f *fakeRoute53) change(w http.ResponseWriter, r *http.Request) {
 		old, there := next[s.key()]
 		slices.SortFunc(old.Values, byValue)
 		what := fmt.Sprintf("[name='%s', type='%s']", s.Name, s.Type)
+		comment, isProtected := f.protected[s.Name+" "+s.Type]
 		switch {
+		case isProtected:
+			say("RRSet with DNS name %s, type %s is protected and cannot be changed. Protection comment: %q.", s.Name, s.Type, comment)
 		case !strings.HasSuffix(s.Name, "example.test."):
 			say("RRSet with DNS name %s is not permitted in zone example.test.", s.Name)
 		case c.Action == "DELETE" && !there:
@@ -344,6 +354,11 @@ func (f *fakeRoute53) change(w http.ResponseWriter, r *http.Request) {
 	names := map[string][]string{}
 	for _, s := range next {
 		names[s.Name] = append(names[s.Name], s.Type)
+	}
+	for _, s := range f.sets {
+		if f.guardrail == "ENABLED" && s.Name == app && !slices.Contains(names[s.Name], s.Type) {
+			say("ACTIVE_RECORD_CHECK: %s %s is in use", s.Name, s.Type)
+		}
 	}
 	for n, kinds := range names {
 		if slices.Min(kinds) != slices.Max(kinds) && slices.Contains(kinds, "CNAME") {
@@ -638,6 +653,7 @@ func TestRequestsOfAnAccount(t *testing.T) {
 		WriteTime: time.Second,     // at most, for a single record, in the recordings of dns-lexicon
 		Failover:  5 * time.Second, // one request has all names
 		Kind:      Kind, PerChange: 5,
+		Hourly: 2, // for protections and guardrails
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeRoute53(t).(*fakeRoute53)
 			f.key, f.whole = "AKIATEN", true

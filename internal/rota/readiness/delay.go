@@ -75,7 +75,7 @@ func (s *service) judgeDelay() {
 
 // ttlAt returns the TTL with which the DNS of an outlet answers for the service.
 func (s *service) ttlAt(o *outlet) uint32 {
-	ttl := max(s.TTL, o.MinTTL)
+	ttl := max(s.TTL, o.MinTTL, o.zone.MinTTL)
 	for _, t := range rota.AnswerTypes {
 		ttl = max(ttl, o.zone.ChangedTTLs[rota.Key{Name: s.Name, Type: t}])
 	}
@@ -149,6 +149,9 @@ func (s *service) judgeTTL(o *outlet, ttl uint32) {
 	switch ttl {
 	case s.TTL:
 		s.add(risk(LongTTL, "", evidence, row.Cure))
+	case o.zone.MinTTL:
+		s.add(risk(LongTTL, o.Name, evidence+", because publisher "+o.Name+" takes no shorter TTL in this zone",
+			"ask the DNS host for a lower minimum, or move the name or its whole zone to rota's own name server"))
 	case o.MinTTL:
 		s.add(risk(LongTTL, o.Name, evidence+", because publisher "+o.Name+" takes no shorter TTL",
 			"lower min_ttl if the DNS host allows it, or move the name or its whole zone to rota's own name server"))

@@ -222,6 +222,9 @@ type Zone struct {
 	// FixedTTLs has the RRsets whose TTL the DNS chooses. At a publisher with a proxy, these are the proxied RRsets.
 	FixedTTLs map[rota.Key]bool
 
+	// MinTTL is the zone's own minimum in seconds, which may exceed that of the publisher. 0: none is known.
+	MinTTL uint32
+
 	// ChangedTTLs has the TTLs that the DNS has made of those that rota has written, if they differ.
 	ChangedTTLs map[rota.Key]uint32
 }
