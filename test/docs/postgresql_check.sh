@@ -36,6 +36,9 @@ use_up_wal() {
 	done
 }
 
+# signal_sender N SIGNAL sends a signal to the process of server N that sends WAL to the replica.
+signal_sender() { kill "-$2" "$(sql "$1" 'SELECT pid FROM pg_stat_replication')"; }
+
 fill_disk() { ! cat /dev/zero >files/filler; }
 
 # set_up starts the primary 1 and its replica 2. The files of the check get a small disk of their own.

@@ -93,6 +93,24 @@ func TestPostgreSQLCheck(t *testing.T) {
 		db.fails(t, "watch 2", "a replica that receives nothing, and lacks … bytes of 127.0.0.1")
 	})
 
+	t.Run("a replica whose sender hangs", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPair(t)
+		const insert = "sql 1 'INSERT INTO rows VALUES (1)' && check write 1"
+		db.must(t, "the hang", "signal_sender 1 STOP && "+insert)
+		db.passes(t, "watch 2", "a replica on timeline 1") // The row might still be on its way.
+		db.fails(t, "watch 2", "a replica that receives nothing, and lacks … bytes of 127.0.0.1")
+
+		// A replica that moves on passes, even if it never catches up.
+		for _, rows := range []string{"1", "2"} {
+			db.must(t, "a row arrives", "signal_sender 1 CONT && until [[ $(sql 2 'SELECT count(*) FROM rows') == "+rows+" ]]; do sleep 0.1; done")
+			db.must(t, "the next row is late", "signal_sender 1 STOP && "+insert)
+			db.passes(t, "watch 2", "a replica on timeline 1")
+		}
+		db.must(t, "the end of the hang", "signal_sender 1 CONT")
+	})
+
 	t.Run("a switchover without a new copy", func(t *testing.T) {
 		testhelp.Full(t)
 		testhelp.Parallel(t)
