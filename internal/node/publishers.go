@@ -224,7 +224,7 @@ func refusalsOf(reasons []*provider.Reason) (names []rota.Name, refusals []provi
 	refusals = provider.GroupByCause(failing)
 	for i, r := range refusals {
 		names = append(names, r.Names...)
-		refusals[i].Text = text.Clean(r.Text)
+		refusals[i].Cause, refusals[i].Text = text.Clean(r.Cause), text.Clean(r.Text)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names))), refusals
 }

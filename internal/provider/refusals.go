@@ -11,16 +11,20 @@ import (
 type Refusal struct {
 	Names []rota.Name `json:"names" nullable:"false"`
 	Code  Code        `json:"code"`
-	Text  string      `json:"text" doc:"The cause, and what to do."`
+	Cause string      `json:"cause"`
+	Text  string      `json:"text" doc:"The cause, the server, and what to do."`
 }
 
 // maxNamesShown limits the names in the line of a Refusal.
 const maxNamesShown = 5
 
 // String returns the names and their cause in one line. For a single name, that is the text of Reason.Error.
-func (r Refusal) String() string {
-	return humanize.Names(rota.ShortNames(r.Names), maxNamesShown) + ": " + r.Text
-}
+func (r Refusal) String() string { return r.subject() + ": " + r.Text }
+
+// Brief is String without the server and the advice.
+func (r Refusal) Brief() string { return r.subject() + ": " + r.Cause }
+
+func (r Refusal) subject() string { return humanize.Names(rota.ShortNames(r.Names), maxNamesShown) }
 
 // GroupByCause joins the reasons of single names that differ only in their name. The groups keep the order of the reasons.
 func GroupByCause(reasons []*Reason) []Refusal {
@@ -37,7 +41,7 @@ func GroupByCause(reasons []*Reason) []Refusal {
 		i, isKnown := position[c]
 		if !isKnown {
 			i, position[c] = len(groups), len(groups)
-			groups = append(groups, Refusal{Code: c.code, Text: c.text})
+			groups = append(groups, Refusal{Code: c.code, Cause: r.Text, Text: c.text})
 		}
 		groups[i].Names = append(groups[i].Names, r.Name)
 	}

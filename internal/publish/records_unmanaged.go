@@ -173,11 +173,16 @@ func (z *zone) askForUnmanaged(ctx context.Context, d desire, keys []rota.Key) {
 		}
 	}
 	q.found, q.err = found, nil
+	ctx = provider.WithFailoverSignal(ctx, context.Background()) // The failovers of other zones go first.
 	first, _ := slices.BinarySearchFunc(keys, q.next, func(k rota.Key, n rota.Name) int { return cmp.Compare(k.Name, n) })
 	for some := range slices.Chunk(slices.Concat(keys[first:], keys[:first])[:min(len(keys), unmanagedPerRound)], unmanagedPerRead) {
 		within, cancel := context.WithTimeout(ctx, unmanagedWithin)
 		have, err := z.ignored.Read(within, z.name, some) // not by z.dns, whose records are for plans
 		cancel()
+		if err != nil && provider.ReasonOf(err).Code == provider.CodeRateLimited {
+			q.at = time.Time{} // The server is busy with other zones, so the next round asks again.
+			return
+		}
 		if q.next, q.err = some[len(some)-1].Name, err; err != nil {
 			return
 		}

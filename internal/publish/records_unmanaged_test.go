@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,6 +75,36 @@ func TestQueriesForUnmanagedStopNoFailover(t *testing.T) {
 		s := p.Status().Zones[0]
 		if !slices.Equal(f.data(lastName, rota.TypeA), []string{otherAddress}) || len(s.Reasons) > 0 || len(s.Notes) != 1 {
 			t.Errorf("the name has %q, with the reasons %v and the notes %q", f.data(lastName, rota.TypeA), s.Reasons, s.Notes)
+		}
+	})
+}
+
+// busyOnce is a DNS whose first query for HTTPS records does not get its turn.
+type busyOnce struct {
+	byQueries
+	wasAsked *atomic.Bool
+}
+
+func (b busyOnce) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
+	isHTTPS := func(k rota.Key) bool { return k.Type == rota.TypeHTTPS }
+	if slices.ContainsFunc(keys, isHTTPS) && !b.wasAsked.Swap(true) {
+		return provider.Reading{}, &provider.Reason{Code: provider.CodeRateLimited, Transient: true}
+	}
+	return b.byQueries.Read(ctx, zone, keys)
+}
+
+func TestBusyServerOnlyDelaysSearchForUnmanaged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t, rota.RRset{Name: lastName, Type: rota.TypeAAAA, TTL: 30, Data: []string{"2001:db8::7"}})
+		w := publishtest.NewestState(t, publishtest.Service(lastName, mainAddress)).Up(mainAddress)
+		p := run(t, defaultOptions(w, busyOnce{byQueries{fake: f}, new(atomic.Bool)}), 1)
+		time.Sleep(time.Second)
+		if notes := p.Status().Zones[0].Notes; len(notes) > 0 {
+			t.Errorf("the wait causes the notes %q", notes)
+		}
+		time.Sleep(70 * time.Second)
+		if notes := p.Status().Zones[0].Notes; len(notes) != 1 || !strings.Contains(notes[0], "2001:db8::7") {
+			t.Errorf("after the next round, the notes are %q", notes)
 		}
 	})
 }

@@ -130,11 +130,12 @@ func (z *zone) newestDesireAndHurry() (desire, hurry) {
 }
 
 // endHurry is called after a round. The hurry goes on if a further failover has come since the round began, or if a
-// transient fault makes the zone try again.
+// transient fault of the whole zone makes it try again.
 func (z *zone) endHurry(atStart hurry) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	isDone := z.hurry.failovers == atStart.failovers && !slices.ContainsFunc(z.status.Reasons, isTransient)
+	stopsZone := func(r *provider.Reason) bool { return r.Transient && r.Name == "" }
+	isDone := z.hurry.failovers == atStart.failovers && !slices.ContainsFunc(z.status.Reasons, stopsZone)
 	if isDone && z.hurry.signal.Err() != nil {
 		z.hurry.reset()
 	}

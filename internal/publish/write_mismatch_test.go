@@ -69,7 +69,7 @@ func TestRaceIsNoMismatch(t *testing.T) {
 			if writes++; writes < maxAttempts {
 				f.put(name, rota.TypeAAAA, fmt.Sprintf("2001:db8::a%d", writes))
 			}
-			if b.MayDiffer != nil {
+			if b.MayDiffer != nil && b.MayDiffer(rota.Key{Name: name, Type: rota.TypeAAAA}) {
 				t.Errorf("write %d does not compare the data", writes)
 			}
 			return nil

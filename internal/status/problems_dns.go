@@ -69,6 +69,9 @@ func isHeld(now time.Time, z *PublishedZone) bool {
 }
 
 func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Finding {
+	if in.subject != nil && len(zones) == 1 {
+		zones = []*PublishedZone{zones[0].withRefusalOf(in.subject.Name)}
+	}
 	var names []string
 	p := problem.Problem{Kind: problem.KindFailing, Publisher: publisher, Next: "rota get publishers", Services: refusedServices(in.state, zones)}
 	for _, z := range zones {
@@ -96,8 +99,13 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Fi
 		}
 		what, rest = " "+humanize.Names(only, maxNamed), " rota still updates the other names of the zone."
 	}
-	return Finding{Problem: p, About: about, writeError: "rota cannot write" + what + " to the DNS: " + why + ".", write: func(p *problem.Problem) {
-		p.AddCause("It cannot write" + what + ": " + why + ".")
+	why = ": " + why + "."
+	if len(zones) == 1 && len(zones[0].Refusals) > 1 { // each cause names its names
+		what, why = " "+humanize.Count(len(zones[0].Names), "name"), "."+strings.TrimPrefix(why, ":")
+		p.Next = "rota status " + text.ShellWord(zones[0].Names[0].Short())
+	}
+	return Finding{Problem: p, About: about, writeError: "rota cannot write" + what + " to the DNS" + why, write: func(p *problem.Problem) {
+		p.AddCause("It cannot write" + what + why)
 		p.AddEffect(staleRecords(in.state, zones) + rest)
 	}}
 }

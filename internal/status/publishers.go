@@ -65,25 +65,47 @@ func (z *PublishedZone) errorAt(name rota.Name) string {
 	if len(z.Refusals) == 0 {
 		return z.Error
 	}
-	for _, r := range z.Refusals {
-		if _, found := slices.BinarySearch(r.Names, name); found {
-			return name.Short() + ": " + r.Text
-		}
+	if r := z.refusalOf(name); r != nil {
+		return name.Short() + ": " + r.Text
 	}
 	return ""
+}
+
+func (z *PublishedZone) refusalOf(name rota.Name) *provider.Refusal {
+	for i := range z.Refusals {
+		if _, found := slices.BinarySearch(z.Refusals[i].Names, name); found {
+			return &z.Refusals[i]
+		}
+	}
+	return nil
+}
+
+// withRefusalOf returns the zone without the names that it refuses for other causes than this name.
+func (z *PublishedZone) withRefusalOf(name rota.Name) *PublishedZone {
+	r := z.refusalOf(name)
+	if r == nil {
+		return z
+	}
+	narrowed := *z
+	narrowed.Names, narrowed.Refusals = r.Names, []provider.Refusal{*r}
+	return &narrowed
 }
 
 // maxCauses limits the causes that a text about one zone lists.
 const maxCauses = 3
 
-// Errors returns the Error of the zone, or else the first causes for which it refuses names.
+// Errors returns the Error of the zone, or else the first causes for which it refuses names. The advice for several
+// causes would be too long, so only the status of each name has it.
 func (z *PublishedZone) Errors() string {
-	if len(z.Refusals) == 0 {
+	switch len(z.Refusals) {
+	case 0:
 		return z.Error
+	case 1:
+		return z.Refusals[0].String()
 	}
 	var lines []string
 	for _, r := range z.Refusals[:min(len(z.Refusals), maxCauses)] {
-		lines = append(lines, strings.TrimSuffix(r.String(), "."))
+		lines = append(lines, strings.TrimSuffix(r.Brief(), "."))
 	}
 	if more := len(z.Refusals) - maxCauses; more > 0 {
 		lines = append(lines, "Further names have "+humanize.Count(more, "other cause"))

@@ -23,8 +23,8 @@ func TestEachNameHasItsOwnReason(t *testing.T) {
 	if got := z.errorAt(other); got != "" {
 		t.Errorf("a name that can be written has the reason %q", got)
 	}
-	const want = "a.lb.example.org and b.lb.example.org: lb.example.org is delegated to other name servers; " +
-		"publish it to the servers of that zone, or remove the delegation. my_app.example.org: refused"
+	const want = "a.lb.example.org and b.lb.example.org: lb.example.org is delegated to other name servers. " +
+		"my_app.example.org: refused"
 	if got := z.Errors(); got != want {
 		t.Errorf("the zone has %q", got)
 	}

@@ -308,8 +308,9 @@ type updater interface {
 // publisherTrial is the result of the trials of one publisher.
 type publisherTrial struct {
 	findings []firststeps.Finding
-	write    readiness.Evidence // of the publisher as a whole
-	zones    []triedZone        // that could be read
+	blocked  []firststeps.Finding // about single names; the plan finds these too, and further ones
+	write    readiness.Evidence   // of the publisher as a whole
+	zones    []triedZone          // that could be read
 }
 
 // triedZone is a zone of a publisher after its trials.
@@ -342,7 +343,7 @@ func tryPublisher(ctx context.Context, cfg *config.Config, p config.Publisher, s
 	}
 	out.write = publisherEvidence(out)
 	if firststeps.Faulty(out.findings) { // the plan would repeat it
-		out.findings = append(out.findings, setupFindings(ctx, cfg, p)...)
+		out.findings = slices.Concat(out.findings, out.blocked, setupFindings(ctx, cfg, p))
 		return out
 	}
 	out.findings = append(out.findings, provider.otherRecordFindings(ctx, zones, st)...)
@@ -354,7 +355,7 @@ func tryPublisher(ctx context.Context, cfg *config.Config, p config.Publisher, s
 // to its zone, and must not count against the names in the other zones.
 func publisherEvidence(t publisherTrial) readiness.Evidence {
 	if len(t.zones) == 0 {
-		return firststeps.WriteEvidence(t.findings)
+		return firststeps.WriteEvidence(slices.Concat(t.findings, t.blocked))
 	}
 	for _, z := range t.zones {
 		if z.write.Result == readiness.NotTried {
@@ -375,7 +376,7 @@ func (p *Provider) tryZones(ctx context.Context, cfg *config.Config, zones []*Pr
 		}
 		p.Read(ctx, z)
 		for _, r := range z.blocked {
-			out.findings = append(out.findings, firststeps.CannotWrite("publisher "+p.Name, text.Clean(r.String()), ""))
+			out.blocked = append(out.blocked, firststeps.CannotWrite("publisher "+p.Name, text.Clean(r.String()), ""))
 		}
 		if len(z.blocked) > 0 { // The other names may have problems of their own.
 			z = z.withoutBlocked()

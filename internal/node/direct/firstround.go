@@ -138,14 +138,30 @@ func zonePlanFindings(about string, z publish.ZonePlan, st *state.State) (out []
 			Text: "rota could not ask whether records of " + z.Zone.Short() + " are protected: " + text.Clean(r.Text),
 		})
 	}
-	for _, r := range z.Reasons {
+	return append(out, reasonFindings(about, z.Reasons)...)
+}
+
+// reasonFindings has a finding for each reason of a plan. Names with the same cause share their finding.
+func reasonFindings(about string, reasons []*provider.Reason) (out []firststeps.Finding) {
+	add := func(why string, code provider.Code, isTransient bool) {
 		// These end by themselves, or by a command that needs a running rota.
-		passes := r.Transient || slices.Contains([]provider.Code{provider.CodeHeld, provider.CodeNotOwned, provider.CodeConflict}, r.Code)
-		f := firststeps.CannotWrite(about, text.Clean(r.Error()), "")
+		passes := isTransient || slices.Contains([]provider.Code{provider.CodeHeld, provider.CodeNotOwned, provider.CodeConflict}, code)
+		f := firststeps.CannotWrite(about, text.Clean(why), "")
 		if passes {
 			f = f.Passing()
 		}
 		out = append(out, f)
+	}
+	var lasting []*provider.Reason
+	for _, r := range reasons {
+		if r.Name == "" || r.Transient {
+			add(r.Error(), r.Code, r.Transient)
+		} else {
+			lasting = append(lasting, r)
+		}
+	}
+	for _, r := range provider.GroupByCause(lasting) {
+		add(r.String(), r.Code, false)
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package rfc2136
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 
@@ -24,6 +25,7 @@ long   30 IN AAAA 2001:0db8::2
 shared 30 IN AAAA 2001:0db8::1
 shared 30 IN AAAA 2001:0db8::2
 lua    30 IN LUA  A "'192.0.2.1'"
+random 30 IN LUA  A "'198.51.100.' .. math.random(250)"
 plain  30 IN A    192.0.2.1
 `
 	for _, command := range []string{"", "nsupdate"} {
@@ -45,8 +47,13 @@ plain  30 IN A    192.0.2.1
 				publishtest.Service("lua.example.test", "192.0.2.1", "192.0.2.2"),
 				publishtest.Service("plain.example.test", "192.0.2.1", "192.0.2.2"),
 				publishtest.Service("shared.example.test", "2001:db8::1", "2001:db8::2"),
+				publishtest.Service("random.example.test", "192.0.2.1", "192.0.2.2"),
 			}
 			services[3].Shared = true
+			if command != "" { // Without the random record, the zone reads as before in the second attempt.
+				services = services[:4]
+			}
+			slices.SortFunc(services, func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) })
 			w := publishtest.NewSource(t, services...).Up("192.0.2.2", "2001:db8::2").Down("192.0.2.1", "2001:db8::1")
 			p := providertest.Run(t, providertest.FastOptions(w, b), 1)
 
@@ -58,6 +65,7 @@ plain  30 IN A    192.0.2.1
 					}
 				}
 				slices.Sort(blamed)
+				blamed = slices.DeleteFunc(blamed, func(b string) bool { return b == "random.example.test mismatch" })
 				return slices.Equal(blamed, []string{"lua.example.test mismatch", "shared.example.test mismatch"})
 			})
 			for _, c := range []struct {

@@ -38,7 +38,6 @@ func (b *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 	defer cancel()
 	out, err := b.readAll(bounded, zone, keys)
 	if err == nil {
-		turn.noteAnswer() // A zone transfer does not pass through ask.
 		b.hasRead.Store(true)
 		out.NoAlias, out.OnlyAsked = b.refusedAliases(ctx, zone, keys), true
 	}
@@ -135,6 +134,7 @@ func (b *Backend) readEach(ctx context.Context, zone rota.Name, keys []rota.Key)
 		})
 	}
 	wg.Wait()
+	turnOf(ctx).keepAtMost(1) // The remaining queries follow each other.
 	if err := context.Cause(ctx); err != nil {
 		return provider.Reading{}, b.explainMissingZone(whole, zone, err)
 	}

@@ -65,6 +65,9 @@ func (b *Backend) ask(ctx context.Context, servers []*serverConn, m *dns.Msg) (*
 			break
 		}
 	}
+	if ctx.Err() == nil && provider.ReasonOf(last).Code == provider.CodeUnreachable {
+		turn.noteLoss()
+	}
 	return nil, nil, last
 }
 

@@ -17,13 +17,15 @@ import (
 // A read or a single message therefore waits for its turn in one of the server's three queues:
 //
 //   - Requests that a failover waits for have their own queue, so that they never stand behind other requests.
-//   - So have the zones whose last turn got no answer, so that they do not hold up the zones that work.
+//   - So have the zones in whose last turn a message got no answer, so that they do not hold up the zones that work.
 //   - All other requests use the third queue.
 
 const (
-	// queueRoom is the number of queries in flight for each queue. The default socket buffer of Linux has room for about
+	// queueRoom is the number of queries in flight for a queue. The default socket buffer of Linux has room for about
 	// 200 queries, and BIND drops an UPDATE if 100 others are waiting (update-quota).
 	queueRoom = 48
+	// failoverRoom is larger, because each round trip to a distant server counts in a failover.
+	failoverRoom = 2 * queueRoom
 	// updateWeight is the number of queries that an UPDATE counts as, because the server has to write to its disk.
 	updateWeight = 4
 )
@@ -31,7 +33,7 @@ const (
 // serverQueues has the queues of one server.
 type serverQueues struct {
 	failovers, unanswered, others *semaphore.Weighted
-	silentZones                   sync.Map // has the rota.Name of each zone whose last turn got no answer
+	silentZones                   sync.Map // has the rota.Name of each zone in whose last turn a message got no answer
 }
 
 // queuesByServer has the *serverQueues of the process, because each zone of a server may have its own publisher.
@@ -39,7 +41,7 @@ var queuesByServer sync.Map
 
 func newQueues() *serverQueues {
 	return &serverQueues{
-		failovers:  semaphore.NewWeighted(queueRoom),
+		failovers:  semaphore.NewWeighted(failoverRoom),
 		unanswered: semaphore.NewWeighted(queueRoom),
 		others:     semaphore.NewWeighted(queueRoom),
 	}
@@ -53,12 +55,12 @@ func queuesOf(server string) *serverQueues {
 // turn is the right to send messages. It lapses when the server has not answered for the time after which a message
 // counts as lost. Its messages may then go on, but they no longer keep other zones waiting.
 type turn struct {
-	queues      *serverQueues
-	zone        rota.Name // empty: not known
-	leaveQueue  func()    // may be called several times
-	lapse       *time.Timer
-	hasLapsed   atomic.Bool
-	wasAnswered atomic.Bool
+	queues  *serverQueues
+	queue   *semaphore.Weighted
+	zone    rota.Name    // empty: not known
+	room    atomic.Int64 // that the turn holds in queue
+	lapse   *time.Timer
+	hasLost atomic.Bool // a message got no answer
 }
 
 type turnKey struct{}
@@ -68,21 +70,24 @@ func (q *serverQueues) take(ctx context.Context, zone rota.Name, weight int64) (
 	queue, err := q.wait(ctx, zone, weight)
 	if err != nil {
 		return nil, nil, &provider.Reason{
-			Code: provider.CodeUnreachable, Transient: true, Zone: zone,
+			Code: provider.CodeRateLimited, Transient: true, Zone: zone,
 			Text: "the time was over while the request waited behind other requests to the same server",
 		}
 	}
-	t := &turn{queues: q, zone: zone, leaveQueue: sync.OnceFunc(func() { queue.Release(weight) })}
-	t.lapse = time.AfterFunc(resend, func() {
-		t.hasLapsed.Store(true)
-		t.leaveQueue()
-	})
+	t := &turn{queues: q, queue: queue, zone: zone}
+	t.room.Store(weight)
+	t.lapse = time.AfterFunc(resend, func() { t.keepAtMost(0) })
 	return context.WithValue(ctx, turnKey{}, t), t, nil
 }
 
 // wait returns the queue in which it has got room. A request changes to the queue of failovers while it is waiting, because
 // a zone cannot begin its failover before its running round has ended.
 func (q *serverQueues) wait(ctx context.Context, zone rota.Name, weight int64) (*semaphore.Weighted, error) {
+	if deadline, ok := ctx.Deadline(); ok { // The server gets the other half, or it would be blamed for the wait.
+		limited, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+		ctx = limited
+	}
 	if _, isSilent := q.silentZones.Load(zone); isSilent {
 		return q.unanswered, q.unanswered.Acquire(ctx, weight)
 	}
@@ -99,7 +104,7 @@ func (q *serverQueues) wait(ctx context.Context, zone rota.Name, weight int64) (
 
 // turnFor returns the turn of the context, or else waits for a turn for one message. The caller must call end.
 func (q *serverQueues) turnFor(ctx context.Context, m *dns.Msg) (t *turn, end func(), err error) {
-	if t, ok := ctx.Value(turnKey{}).(*turn); ok {
+	if t := turnOf(ctx); t != nil {
 		return t, func() {}, nil
 	}
 	zone, weight := rota.Name(""), int64(1)
@@ -112,18 +117,36 @@ func (q *serverQueues) turnFor(ctx context.Context, m *dns.Msg) (t *turn, end fu
 	return t, t.end, nil
 }
 
-func (t *turn) noteAnswer() {
-	t.wasAnswered.Store(true)
-	t.lapse.Reset(resend)
+// keepAtMost gives back the room for further queries.
+func (t *turn) keepAtMost(queries int64) {
+	for {
+		held := t.room.Load()
+		if held <= queries {
+			return
+		}
+		if t.room.CompareAndSwap(held, queries) {
+			t.queue.Release(held - queries)
+			return
+		}
+	}
 }
+
+func (t *turn) noteAnswer() { t.lapse.Reset(resend) }
+
+func (t *turn) noteLoss() { t.hasLost.Store(true) }
 
 func (t *turn) end() {
 	t.lapse.Stop()
-	t.leaveQueue()
-	switch {
-	case t.wasAnswered.Load():
-		t.queues.silentZones.Delete(t.zone)
-	case t.hasLapsed.Load() && t.zone != "":
+	t.keepAtMost(0)
+	if t.hasLost.Load() && t.zone != "" {
 		t.queues.silentZones.Store(t.zone, true)
+	} else {
+		t.queues.silentZones.Delete(t.zone)
 	}
+}
+
+// turnOf returns the turn that take has put into a context, or nil.
+func turnOf(ctx context.Context) *turn {
+	t, _ := ctx.Value(turnKey{}).(*turn)
+	return t
 }

@@ -27,6 +27,7 @@ func readZones(ctx context.Context, q *serverQueues, all *sync.WaitGroup, answer
 			defer turn.end()
 			if !answered {
 				time.Sleep(3 * time.Second)
+				turn.noteLoss()
 				return
 			}
 			time.Sleep(100 * time.Millisecond)

@@ -53,12 +53,16 @@ func (d *driver) Protections(ctx context.Context, zone rota.Name) provider.Prote
 	if !provider.IsRoutine(ctx) || !known.isOutdated() {
 		return known.Protections
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(provider.FailoverSignal(ctx), cancel)()
 	found := d.askForProtections(ctx, zone, known.Protections)
-	if ctx.Err() == nil { // Otherwise the caller has ended the read, which says nothing about the zone.
-		d.mu.Lock()
-		d.protections[zone] = knownProtections{found, time.Now()}
-		d.mu.Unlock()
+	if ctx.Err() != nil { // A failover or the caller has ended the requests, which says nothing about the zone.
+		return known.Protections
 	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.protections[zone] = knownProtections{found, time.Now()}
 	return found
 }
 

@@ -49,8 +49,11 @@ func (z zoneText) edit(b provider.Batch, serial uint32) (string, error) {
 // withSerial returns a copy of the lines with another serial.
 func (z zoneText) withSerial(serial uint32) []zoneLine {
 	lines := slices.Clone(z.lines)
-	soa, old := &lines[z.soaLine], z.serialWord
-	soa.text = soa.text[:old.Offset] + strconv.FormatUint(uint64(serial), 10) + soa.text[old.Offset+len(old.Raw):]
+	for i, l := range lines {
+		if old := l.serial; old != nil {
+			lines[i].text = l.text[:old.Offset] + strconv.FormatUint(uint64(serial), 10) + l.text[old.Offset+len(old.Raw):]
+		}
+	}
 	return lines
 }
 

@@ -87,6 +87,8 @@ func TestEditBesideBIND(t *testing.T) {
 		{"the SOA record has no TTL", "@ IN SOA ns h 1 60 60 600 5\n" + servers + www + "mail A 192.0.2.25\n", "\nmail A"},
 		{"the serial has leading zeros", "@ 60 SOA ns h 0001 60 60 600 5\n" + servers + www, "ns h 2 60"},
 		{"owners in quotes", head + `"www" 30 A 192.0.2.1` + "\n TXT x\n" + `"a b" TXT y` + "\n", `"a b" TXT y`},
+		{"the SOA record is repeated", head + www + "@ 3600 IN SOA ns h 1 60 60 600 5\n", "\n@ 3600 IN SOA ns h 2 "},
+		{"an offset with a sign", head + "$GENERATE 1-2 g$ A 192.0.2.${+100}\n" + www, "${+100}"},
 		{"rare types", head + "@ LOC 52 N 4 E 0m\nns WKS 127.0.0.1 tcp 25\n" + www, "WKS"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package zonefile
 
 import (
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -39,14 +40,19 @@ func (z *Backend) writtenSerials() (serials []uint32) {
 	return serials
 }
 
-// saveSerial stores a serial before the zone file gets it, so that a crash cannot leave a lower serial behind.
-func (z *Backend) saveSerial(serial uint32) error {
+// saveSerial stores a serial before the zone file gets it, so that a crash cannot leave a lower serial behind. The file
+// gets the owner of the zone file, because root may write it for `rota doctor --write`.
+func (z *Backend) saveSerial(serial uint32, zoneFile os.FileInfo) error {
 	path, err := z.pathBeside(serialSuffix)
 	if err != nil {
 		return err
 	}
-	// The file is readable for everybody, because root may have written it for `rota doctor --write`.
-	return files.WriteBytes(path, 0o644, []byte(strconv.FormatUint(uint64(serial), 10)+"\n"))
+	next := path + "-new"
+	defer os.Remove(next)
+	if err := writeLike(next, strconv.FormatUint(uint64(serial), 10)+"\n", zoneFile); err != nil {
+		return err
+	}
+	return os.Rename(next, path)
 }
 
 // The endings of rota's files beside a zone file.

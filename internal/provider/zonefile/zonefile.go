@@ -167,6 +167,7 @@ func (z *Backend) locked(ctx context.Context, do func() error) error {
 		return z.failed(err, false)
 	}
 	defer files.UnlockAndClose(lock)
+	z.giveToOwner(lock)
 	for end := time.Now().Add(lockWait); ; {
 		err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil {
@@ -184,6 +185,21 @@ func (z *Backend) locked(ctx context.Context, do func() error) error {
 		case <-ctx.Done():
 			t.Stop()
 		}
+	}
+}
+
+// giveToOwner gives an empty lock file the owner of the zone file. Otherwise a lock that root has created would shut out
+// the daemon. Only root can do this, so errors are expected.
+func (z *Backend) giveToOwner(lock *os.File) {
+	zone, zoneErr := os.Stat(z.o.Path)
+	own, ownErr := lock.Stat()
+	if zoneErr != nil || ownErr != nil {
+		return
+	}
+	wanted, has := zone.Sys().(*syscall.Stat_t), own.Sys().(*syscall.Stat_t)
+	isOnlyLock := own.Mode().IsRegular() && own.Size() == 0 && has.Nlink == 1 // and no link to another file of root
+	if isOnlyLock && has.Uid != wanted.Uid {
+		_ = lock.Chown(int(wanted.Uid), int(wanted.Gid))
 	}
 }
 
@@ -227,9 +243,7 @@ func (z *Backend) replace(old []byte, text string, serial uint32) error {
 			Advice: "rota writes it when nobody else does; replace zone files in one step (mv)",
 		}
 	}
-	if err := z.saveSerial(serial); err != nil {
-		return z.failed(err, false)
-	}
+	_ = z.saveSerial(serial, info) // This must not stop a failover. The process and the name servers also know the serial.
 	if now, err := files.ReadRegular(path, maxZoneFile); err != nil || !bytes.Equal(now, old) {
 		return provider.ErrChanged
 	}

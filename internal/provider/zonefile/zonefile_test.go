@@ -355,6 +355,12 @@ func TestZoneFileOnDisk(t *testing.T) {
 	if err != nil || len(left) != 3 { // the file, its lock and its serial
 		t.Errorf("left behind: %v, %v", left, err)
 	}
+	for _, entry := range left {
+		info, err := entry.Info()
+		if err != nil || os.Geteuid() == 0 && info.Sys().(*syscall.Stat_t).Uid != nobody {
+			t.Errorf("the owner of the zone file cannot use %s: %v", entry.Name(), err)
+		}
+	}
 
 	// Another process has the lock.
 	lock, err := os.OpenFile(filepath.Join(filepath.Dir(real), ".real.rota-lock"), os.O_RDWR, 0) // beside the file that the link leads to

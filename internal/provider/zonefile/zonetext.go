@@ -27,20 +27,18 @@ const maxGenerated = 1_000_000
 
 // zoneText is a parsed zone file.
 type zoneText struct {
-	zone  rota.Name
-	lines []zoneLine
-
-	soaLine    int          // index in lines
-	serial     uint32       // of that SOA record
-	serialWord zonelex.Word // as it is written, such as 0001
+	zone   rota.Name
+	serial uint32
+	lines  []zoneLine
 }
 
 // zoneLine is one entry of a zone file with its line break: a record, a directive, a comment or an empty line. With
 // parentheses it has several lines.
 type zoneLine struct {
 	text      string
-	records   []dns.RR // of this entry
-	generated bool     // by $GENERATE
+	records   []dns.RR      // of this entry
+	generated bool          // by $GENERATE
+	serial    *zonelex.Word // of a SOA record, as it is written. The output of a zone transfer has that record twice
 
 	// These fields say what the line takes from the lines before it, and what it passes on.
 	inheritsOwner bool
@@ -100,24 +98,26 @@ func (p *zoneParser) parse(e zonelex.Entry) (zoneLine, error) {
 	if err != nil {
 		return zoneLine{}, err
 	}
-	if soa, isSOA := rr.(*dns.SOA); isSOA && p.out.zone == "" {
-		err = p.noteSOA(soa, x)
-	}
 	line := zoneLine{
 		text: e.Text, records: []dns.RR{rr},
 		inheritsOwner: !hasOwner, inheritsTTL: x.TTL == "" && !p.TTL.Fixed, ttlOffset: x.TTLOffset(),
 	}
+	if soa, isSOA := rr.(*dns.SOA); isSOA {
+		line.serial, err = p.noteSOA(soa, x)
+	}
 	return line, err
 }
 
-// noteSOA remembers the zone, and the place of its serial.
-func (p *zoneParser) noteSOA(soa *dns.SOA, x zoneread.Record) (err error) {
+// noteSOA takes the zone and its serial from the first SOA record, and returns the place of the serial.
+func (p *zoneParser) noteSOA(soa *dns.SOA, x zoneread.Record) (_ *zonelex.Word, err error) {
 	if x.Data[0].Raw == `\#` || len(x.Data) <= zoneread.SerialPosition {
-		return errors.New("the SOA record needs a serial in decimal digits, because rota raises it")
+		return nil, errors.New("the SOA record needs a serial in decimal digits, because rota raises it")
 	}
-	p.out.soaLine, p.out.serial, p.out.serialWord = len(p.out.lines), soa.Serial, x.Data[zoneread.SerialPosition]
-	p.out.zone, err = rota.ParseName(soa.Hdr.Name)
-	return err
+	if p.out.zone == "" {
+		p.out.serial = soa.Serial
+		p.out.zone, err = rota.ParseName(soa.Hdr.Name)
+	}
+	return &x.Data[zoneread.SerialPosition], err
 }
 
 func (p *zoneParser) parseDirective(e zonelex.Entry) (zoneLine, error) {

@@ -75,7 +75,7 @@ func (r *Reader) generated(g Range, n int64) (Record, error) {
 
 var (
 	generateRange = regexp.MustCompile(`^(\d+)-(\d+)(?:/(\d+))?$`)
-	generateField = regexp.MustCompile(`\\.|\$\$|\$\{(-?\d+)(?:,(\d+)(?:,([doxXnN]))?)?\}|\$`)
+	generateField = regexp.MustCompile(`\\.|\$\$|\$\{([-+]?\d+)(?:,(\d+)(?:,([doxXnN]))?)?\}|\$`)
 )
 
 // numbered puts a number in the place of each $ and ${OFFSET,WIDTH,BASE}. The bases n and N write reversed hexadecimal digits with dots between.
