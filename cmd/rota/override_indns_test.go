@@ -120,7 +120,7 @@ func (o operator) statements() map[string]status.InDNS {
 		switch {
 		case strings.Contains(page, "still in the dns"):
 			out[path] = status.InDNSYes
-		case strings.Contains(page, "may be in the dns") && !strings.Contains(page, "is taken out"):
+		case strings.Contains(page, "may be in the dns"):
 			out[path] = status.InDNSUnknown
 		default:
 			out[path] = status.InDNSNo

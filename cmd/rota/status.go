@@ -86,6 +86,7 @@ func (r *statusRequest) showSome(ctx context.Context, match string) error {
 	if err != nil {
 		return duringOutage(err)
 	}
+	s.ReadDrains(ctx, r.client, match)
 	r.warnUnless(status.ProtectsAll(s.Problems))
 	if ui.terminal {
 		screen := ui.hintedScreen()

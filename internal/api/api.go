@@ -189,6 +189,7 @@ type Server struct {
 	Writer      *Writer
 	Hosts       *Hosts
 	Diagnostics *Diagnostics
+	Drains      *Drains
 	Forecaster  *Forecaster
 	Streams     *Streams
 	admin       *clusterAdmin

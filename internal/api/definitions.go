@@ -135,7 +135,7 @@ func (k definitionKind) withParameters(op huma.Operation) huma.Operation {
 func (s *Server) definitionRoutes() {
 	d := &definitions{s.log, s.o.Source, s.o.AwaitConfirmed, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
 	register(s, route{http.MethodGet, DefinitionsPath, "list-definitions", auth.AccessKnown, "What the API has added, and who did", nil}, d.list)
-	s.progressRoute(d)
+	s.progressRoutes(d)
 	for _, kind := range definitionKinds {
 		s.declare(kind.route(http.MethodGet, auth.AccessKnown, "Read", 503), func(a huma.API, op huma.Operation) {
 			op = kind.withParameters(op)

@@ -19,6 +19,7 @@
 //   - Writer, which appends events: writer.go; orders with --here: withoutleader.go
 //   - Orders: overrides.go, aliasnames.go, reboot.go, failover.go, failback.go, shift.go, freeze.go, instructions.go
 //   - Changes of the configuration: reload.go, definitions.go; how far a change has come: progress.go
+//   - Drains, which says whether hosts are safe to stop: drains*.go
 //   - Hosts, which register and report their health: hosts_*.go
 //   - Members, tokens, the CA and backups: cluster*.go
 //   - Diagnostics, which asks other machines: diagnostics.go, answercounts.go, plan.go, propagation.go, dnssec.go

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"time"
@@ -51,7 +52,7 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeVi
 	var e state.Event
 	if !in.Here {
 		if e, err = s.appendWithin(ctx, state.Event{Kind: state.EventFreeze, Actor: who, Reason: reason}); err != nil {
-			trouble = append(trouble, err.Error())
+			trouble = append(trouble, whyNotAppended(err))
 		}
 	}
 	out := s.view().Freeze()
@@ -60,7 +61,7 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeVi
 	case out.Node != nil || out.Cluster != nil:
 		return out, nil
 	case err != nil:
-		return nil, err
+		return nil, appendProblem(err)
 	}
 	return nil, statusError(http.StatusInternalServerError, "nothing is frozen: %s", out.Trouble)
 }
@@ -95,7 +96,7 @@ func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*status.FreezeView, 
 	if !in.Here {
 		var err error
 		if e, err = s.appendWithin(ctx, state.Event{Kind: state.EventThaw, Actor: who, Reason: reason}); err != nil {
-			trouble = append(trouble, err.Error())
+			trouble = append(trouble, whyNotAppended(err))
 		}
 	}
 	out := s.view().Freeze()
@@ -103,14 +104,23 @@ func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*status.FreezeView, 
 	return out, nil
 }
 
-// appendWithin appends an urgent event, and waits for at most freezeWithin.
+// appendWithin appends an urgent event, and waits for at most freezeWithin. Its errors are for appendProblem.
 func (s *Writer) appendWithin(ctx context.Context, e state.Event) (state.Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, freezeWithin)
 	defer cancel()
 	e.At = s.now().UTC().Round(0)
 	e, err := s.append(ctx, e)
 	if err != nil {
-		return state.Event{}, appendProblem(err)
+		return state.Event{}, err
 	}
 	return e, nil
+}
+
+// whyNotAppended is the text of appendProblem for a request that may have changed this node, and so must not say that
+// nothing was changed.
+func whyNotAppended(err error) string {
+	if errors.Is(err, ErrNoLeader) {
+		return err.Error()
+	}
+	return appendProblem(err).Error()
 }

@@ -180,6 +180,7 @@ func (s *Server) Run(ctx context.Context) error {
 		if err := srv.Shutdown(stop); err != nil {
 			_ = srv.Close()
 		}
+		s.Drains.close()
 		return nil
 	})
 	return g.Wait()

@@ -58,10 +58,17 @@ type progressReader struct {
 	publisherWants func(*state.State, *rota.Service, string) ([]selection.Want, bool) // may be nil
 }
 
-func (s *Server) progressRoute(d *definitions) {
+func (s *Server) progressRoutes(d *definitions) {
 	r := &progressReader{s.Diagnostics, d, s.o.ProofIsOff, s.o.Proof, newPlanCache(s.Diagnostics, s.o.Now), s.cachedAfterWrites, s.o.WantsOf}
 	const summary = "How far a change of a service has come on its way to the clients; asks their DNS"
 	register(s, route{http.MethodGet, ProgressPath, "get-progress", auth.AccessKnown, summary, []int{403, 404, 503}}, r.get)
+
+	s.Drains = &Drains{
+		view: r.view, now: s.o.Now, drained: r.drainedWithProof, toLeader: s.o.ToLeader,
+		findings: map[rota.EndpointID]drainFinding{},
+	}
+	const ofDrains = "Whether the hosts that are taken out are safe to stop; asks their DNS"
+	register(s, route{http.MethodGet, DrainsPath, "list-drains", auth.AccessKnown, ofDrains, []int{403, 404}}, s.Drains.list)
 }
 
 func (s *Server) cachedAfterWrites(name rota.Name, after uint64) time.Duration {
@@ -267,6 +274,15 @@ func (r *progressReader) drained(
 		return step
 	}
 	return progress.DrainedWithoutProof(withoutProof, r.cachedAfterChange(v, svc))
+}
+
+// drainedWithProof is the step of an endpoint as `rota drain --wait` asks for it.
+func (r *progressReader) drainedWithProof(
+	ctx context.Context, v *status.View, svc *rota.Service, e status.EndpointView,
+) progress.Step {
+	ctx, cancel := context.WithTimeout(ctx, maxProbeTime)
+	defer cancel()
+	return r.drained(ctx, v, svc, e, nil)
 }
 
 // cachedAfterChange returns how much longer resolvers may have the previous answer of a service. The TTL counts from

@@ -65,7 +65,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		}
 		s.log.Info("request refused", attrs...)
 		if s.pages[pattern] {
-			refusePage(w, r, bad)
+			refusePage(w, r, bad, s.access[pattern].Allows(c.Role))
 			return
 		}
 		refuse(w, r, bad)

@@ -42,6 +42,15 @@ func readHere(r *http.Request) bool {
 // takesOrdersHere reports whether an order with --here can wait on this node for a leader.
 func (s *Writer) takesOrdersHere() bool { return s.appendHere != nil && s.decidesHere() }
 
+// LacksLeader reports whether an order would fail for lack of a leader, and whether `--here` would then help.
+func (s *Writer) LacksLeader() (lacks, takesHere bool) {
+	if s.cluster == nil {
+		return false, false
+	}
+	c := s.cluster()
+	return c.Leader == "" && !c.Decides, s.takesOrdersHere()
+}
+
 // order appends an override, a lift or a failback. Its errors are for appendProblem.
 func (s *Writer) order(ctx context.Context, e state.Event, here bool) (state.Event, *LocalOrder, error) {
 	takesHere := s.takesOrdersHere()

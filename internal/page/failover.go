@@ -24,6 +24,7 @@ type failover struct {
 	Targets []failoverTarget
 
 	Premature bool // the main servers are still down, or too many are up, which matters more than the failback
+	Surplus   bool // too many endpoints are up, so the page offers no failback
 }
 
 // failoverTarget is what a failover can drain.
@@ -32,6 +33,7 @@ type failoverTarget struct{ Match, Text string }
 func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
 	x, out := &d.Service, failover{Held: heldText(&d.Service), Pending: d.Service.PendingFailback}
 	out.Premature = out.Held != "" && !x.AwaitsFailback
+	out.Surplus = len(x.Unexpected) > 0
 	begun := func(match string) bool {
 		return slices.ContainsFunc(out.ByHand, func(o rota.Override) bool { return o.Match == match })
 	}
@@ -39,7 +41,7 @@ func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
 		if o.Kind != rota.OverrideForFailover || o.Endpoint.Service.Short() != x.Service {
 			continue
 		}
-		if o.Match = cmp.Or(o.Match, x.Service); !begun(o.Match) {
+		if o.Match = failoverMatch(o); !begun(o.Match) {
 			out.ByHand = append(out.ByHand, o)
 		}
 	}
@@ -85,6 +87,9 @@ func (f *failover) undoText() string {
 	}
 	return "Two steps undo that: first end the failover, and then fail back. " + failbackCaution
 }
+
+// failoverMatch returns what ends the failover to which an override belongs.
+func failoverMatch(o rota.Override) string { return cmp.Or(o.Match, o.Endpoint.Service.Short()) }
 
 // failoverSubject names what a failover has drained.
 func failoverSubject(match string) string {

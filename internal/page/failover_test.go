@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -111,6 +112,20 @@ func TestFailoverForReaders(t *testing.T) {
 	for _, do := range []string{"preview-failover", "failover", "preview-end-failover", "end-failover", "preview-failback", "failback"} {
 		if w := ask(h, http.MethodPost, standbyPath, url.Values{"do": {do}, "match": {"s00001.example.org"}, "why": {"x"}}); w.Code != http.StatusUnauthorized || src.State() != before {
 			t.Errorf("%s without a token: %d", do, w.Code)
+		}
+	}
+}
+
+func TestNoFailbackIsOfferedBesideTwoPrimaries(t *testing.T) {
+	for _, unexpected := range [][]string{nil, {active}} {
+		x := status.ServiceView{FailedOverTo: 2, Unexpected: unexpected}
+		p := &service{Failover: newFailover(&status.ServiceDetail{Service: x}, nil)}
+		var page strings.Builder
+		if err := situation(&frame{Operates: true}, p).Render(t.Context(), &page); err != nil {
+			t.Fatal(err)
+		}
+		if offers := strings.Contains(page.String(), "Preview the failback"); offers != (unexpected == nil) {
+			t.Errorf("with the further primaries %v:\n%s", unexpected, &page)
 		}
 	}
 }

@@ -19,20 +19,22 @@ type operation struct {
 	preview func(*Site, *http.Request) (*outcome, error) // nil: the page with the button shows all that matters
 	give    func(*Site, *http.Request) (impact, error)
 	ends    bool // its terms are the orders that it ends
+	hasHere bool // its command has the flag --here
 }
 
 // The operations of each page.
 var (
-	overrideOperation = operation{preview: (*Site).previewOrder, give: (*Site).giveOrder}
-	readyOperation    = operation{preview: (*Site).previewReady, give: (*Site).ready, ends: true}
+	overrideOperation = operation{preview: (*Site).previewOrder, give: (*Site).giveOrder, hasHere: true}
+	readyOperation    = operation{preview: (*Site).previewReady, give: (*Site).ready, ends: true, hasHere: true}
+	endOfFailover     = operation{preview: (*Site).previewEndOfFailover, give: (*Site).endFailover, ends: true, hasHere: true}
 
-	groupOperations   = map[string]operation{"order": overrideOperation, "ready": readyOperation}
+	groupOperations   = map[string]operation{"order": overrideOperation, "ready": readyOperation, "end-failover": endOfFailover}
 	serviceOperations = map[string]operation{
 		"order":        overrideOperation,
 		"ready":        readyOperation,
-		"failover":     {preview: (*Site).previewFailover, give: (*Site).failover},
-		"end-failover": {preview: (*Site).previewEndOfFailover, give: (*Site).endFailover, ends: true},
-		"failback":     {preview: (*Site).previewFailback, give: (*Site).failback},
+		"failover":     {preview: (*Site).previewFailover, give: (*Site).failover, hasHere: true},
+		"end-failover": endOfFailover,
+		"failback":     {preview: (*Site).previewFailback, give: (*Site).failback, hasHere: true},
 		"shift":        {preview: (*Site).previewShift, give: (*Site).shift},
 		"end-shift":    {give: (*Site).endShift},
 		"probe":        {give: (*Site).probeNow},
@@ -76,7 +78,7 @@ type outcome struct {
 	impact
 	Title   string // the order in words
 	Command string
-	Button  string
+	Button  string  // empty: the order cannot be given now
 	Fields  []field // of the form that gives the order
 	Consent field   // a checkbox with its label, without which the order is refused; zero: there is none
 	Order   *order  // whose reason and duration the form asks for; may be nil
@@ -121,7 +123,7 @@ func (s *Site) submit(w http.ResponseWriter, r *http.Request, operations map[str
 		preview, err = op.preview(s, r)
 	}
 	if err == nil && wantsPreview {
-		s.redirect(w, r, previewParameter, reply{preview: s.withForecast(r, preview), form: r.PostForm})
+		s.redirect(w, r, previewParameter, reply{preview: s.completePreview(r, op, preview), form: r.PostForm})
 		return
 	}
 	var done impact
@@ -140,7 +142,7 @@ func (s *Site) submit(w http.ResponseWriter, r *http.Request, operations map[str
 		preview = nil
 	}
 	refusal := &notice{Bad: true, Text: formErrorText(err)}
-	s.redirect(w, r, previewParameter, reply{refusal, s.withForecast(r, preview), r.PostForm, statusOf(err)})
+	s.redirect(w, r, previewParameter, reply{refusal, s.completePreview(r, op, preview), r.PostForm, statusOf(err)})
 }
 
 // confirm does an operation, unless its current preview has terms that the reader has not seen. preview may be nil.
@@ -234,10 +236,29 @@ func unseenTerms(r *http.Request, terms []string) (n int) {
 	return n
 }
 
-// withForecast adds the simulation to a preview, which may be nil.
-func (s *Site) withForecast(r *http.Request, preview *outcome) *outcome {
-	if preview != nil && preview.whatIf != nil {
+// completePreview adds the simulation to a preview, or else why the order would fail. The preview may be nil.
+func (s *Site) completePreview(r *http.Request, op operation, preview *outcome) *outcome {
+	if preview == nil {
+		return nil
+	}
+	if lacksLeader, takesHere := s.api.Writer.LacksLeader(); lacksLeader {
+		preview.withdraw(takesHere && op.hasHere)
+	} else if preview.whatIf != nil {
 		preview.Forecast = s.simulate(r, *preview.whatIf)
 	}
 	return preview
+}
+
+// withdraw removes the button of a preview, because there is no leader. here says that the command works all the same.
+func (p *outcome) withdraw(here bool) {
+	advice := "Try again when the cluster has a leader. "
+	if here {
+		advice = "The command below has `--here`, so it counts at once, but only for what this node answers or writes. "
+		p.Command += " --here"
+	}
+	if p.Text != "" {
+		advice += "With a leader, this would follow. "
+	}
+	p.Text = "The cluster has no leader, so this page cannot make the change. " + advice + p.Text
+	p.Button, p.trouble = "", true
 }

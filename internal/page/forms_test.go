@@ -107,7 +107,7 @@ func (d *desk) orders() string {
 }
 
 var (
-	noticeOnPage = regexp.MustCompile(`(?s)<div class="(result(?: bad)?)" role="status">(.*?)</div>`)
+	noticeOnPage = regexp.MustCompile(`(?s)<div class="(result(?: bad)?)" role="status"[^>]*>(.*?)</div>`)
 	pressedValue = regexp.MustCompile(`<button name="do" value="([^"]+)"[^>]*$`)
 )
 

@@ -15,6 +15,7 @@ type heading struct {
 	Tone        tone
 	Title, Text string
 	Named       bool // the title names a service
+	ChangesSoon bool // without an event, so the script loads the page often
 	Sums        []sum
 }
 

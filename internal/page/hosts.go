@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
@@ -30,14 +31,6 @@ const manyServices = 2000
 func hostPath(host string) string { return "/hosts/" + url.PathEscape(host) }
 
 func sitePath(site string) string { return "/sites/" + url.PathEscape(site) }
-
-// hostOf returns the name by which an endpoint is configured, or else its address.
-func hostOf(e *rota.Endpoint) string {
-	if e.Name != "" {
-		return e.Name.Short()
-	}
-	return e.Address.String()
-}
 
 // hostList is the page with all sites and hosts.
 type hostList struct {
@@ -63,7 +56,7 @@ func (s *Site) hosts(w http.ResponseWriter, r *http.Request) {
 			var t tally
 			t.add(v, svc, sel, e)
 			found := err == nil && allWords(words, func(w *word) bool { return w.findsEndpoint(svc.Name, e) || w.isInText(e.Site) })
-			hosts.add(hostOf(e), svc, e, t).keepIf(found)
+			hosts.add(api.HostOf(e), svc, e, t).keepIf(found)
 			if e.Site != "" {
 				sites.add(e.Site, svc, e, t).keepIf(found)
 			}
@@ -268,6 +261,10 @@ type group struct {
 	Related   []*groupRow     // the hosts of a site, or the sites of a host
 	Overrides []rota.Override // one of each order
 	Forecast  *api.Forecast   // of its failure; nil: it was not simulated
+
+	CanBringBack bool          // it has an override that is no failover, which has its own end
+	ordered      time.Time     // when its latest override was set
+	stop         progress.Stop // only read if all its endpoints are taken out
 }
 
 // dependent is a name that has endpoints in a group.
@@ -317,6 +314,9 @@ func (s *Site) group(w http.ResponseWriter, r *http.Request) {
 	}
 	p.Period = s.nodePeriod(r, f.Now)
 	p.Rows, p.More = onePage(r, p.count(v, ids), "more name")
+	if p.isOut() {
+		p.stop = s.api.Drains.Stop(r.Context(), v, p.Match, ids)
+	}
 	for i := range p.Rows {
 		s.describeDependent(v, &p.Rows[i], p.Period)
 		p.noteFailures(v, &p.Rows[i])
@@ -328,7 +328,7 @@ func (s *Site) group(w http.ResponseWriter, r *http.Request) {
 	if openedByReader && maySimulate && !p.isDown() {
 		p.Forecast = s.simulate(r, api.WhatIfRequest{If: []string{p.failure()}})
 	}
-	h := p.heading()
+	h := p.heading(f.Now)
 	f.Title, f.Icon = h.Title, h.Look.Icon
 	s.renderStatus(w, r, f, groupPage(f, h, p), sent.status)
 }
@@ -361,7 +361,7 @@ func (p *group) count(v *status.View, ids []rota.EndpointID) (names []dependent)
 			}
 			d.Here.include(t)
 			if p.Kind == "site" {
-				related.add(hostOf(e), svc, e, t)
+				related.add(api.HostOf(e), svc, e, t)
 			} else if e.Site != "" {
 				related.add(e.Site, svc, e, t)
 			}
@@ -388,14 +388,23 @@ func (d *dependent) has(a netip.Addr) bool {
 
 func (p *group) noteOverrides(st *state.State, id rota.EndpointID, now time.Time) {
 	for _, o := range st.OverridesOf(id) {
+		if !st.IsActive(&o, now) {
+			continue
+		}
+		p.CanBringBack = p.CanBringBack || o.Kind != rota.OverrideForFailover
+		if o.Set.After(p.ordered) {
+			p.ordered = o.Set
+		}
 		listed := slices.ContainsFunc(p.Overrides, func(x rota.Override) bool { return orderText(x) == orderText(o) })
-		if !listed && len(p.Overrides) < overridesListed && st.IsActive(&o, now) {
+		if !listed && len(p.Overrides) < overridesListed {
 			p.Overrides = append(p.Overrides, o)
 		}
 	}
 }
 
 func (p *group) isDown() bool { return p.down == p.all }
+
+func (p *group) isOut() bool { return p.out == p.all }
 
 // noteFailures adds the failed checks of a name. A failure that several names share is listed once.
 func (p *group) noteFailures(v *status.View, d *dependent) {
@@ -449,7 +458,7 @@ func (d *dependent) othersText() string {
 // orderText describes the order that an override belongs to.
 func orderText(o rota.Override) string {
 	if o.Kind == rota.OverrideForFailover { // its reason names the person
-		return "failover from " + failoverSubject(cmp.Or(o.Match, o.Endpoint.Service.Short())) + humanize.InBrackets(o.Reason)
+		return "failover from " + failoverSubject(failoverMatch(o)) + humanize.InBrackets(o.Reason)
 	}
 	what := cmp.Or(strings.TrimPrefix(o.Match, "*/"), o.Endpoint.String())
 	return string(o.Action) + " of " + what + " by " + o.Author + humanize.InBrackets(o.Reason)
@@ -487,23 +496,21 @@ func answeredText(endpoints []status.EndpointView) string {
 // failure returns the step of a simulation in which the group fails.
 func (p *group) failure() string { return "down " + stepTarget(p.Match) }
 
-func (p *group) heading() heading {
+func (p *group) heading(now time.Time) heading {
 	h := heading{Look: p.look(), Title: p.Name + " is " + p.look().Word}
 	h.Text = p.sparesText()
-	switch isOut := p.out == p.all; { // "taken out" invites a reboot, so it needs the word of the DNS
-	case p.kept > 0 && (isOut || p.down == 0):
+	switch {
+	case p.kept > 0 && p.isOut():
 		h.Title, h.Tone = p.Name+" still gets clients, although it is taken out", toneWarn
-		if !isOut {
-			h.Title = p.Name + " still gets clients of names from which it is taken out"
-		}
-	case isOut && p.leaving > 0:
-		h.Title, h.Tone = "rota is taking "+p.Name+" out of the DNS", toneUnsure
-	case isOut && p.unread > 0:
-		h.Title, h.Tone = "rota wants "+p.Name+" out of the DNS", toneUnsure
-		h.Text = "This node has not read every DNS. Look at the leader's page, or wait with `rota drain --wait`. " + h.Text
+	case p.kept > 0 && p.down == 0:
+		h.Title, h.Tone = p.Name+" still gets clients of names from which it is taken out", toneWarn
+	case p.isOut():
+		p.describeStop(&h, now)
 	}
-	for _, warning := range status.ObstacleTexts(p.obstacles) {
-		h.Text, h.Tone = capitalized(warning)+". "+h.Text, toneWarn
+	if hasLeftDNS := p.stop.Safe || !p.stop.CachedUntil.IsZero(); !hasLeftDNS {
+		for _, warning := range status.ObstacleTexts(p.obstacles) {
+			h.Text, h.Tone = capitalized(warning)+". "+h.Text, toneWarn
+		}
 	}
 	if p.Kind == "site" && strings.HasPrefix(h.Title, p.Name) {
 		h.Title = capitalized(h.Title)
@@ -515,6 +522,28 @@ func (p *group) heading() heading {
 	}
 	h.Sums = []sum{{"names", strconv.Itoa(p.Names)}, {"endpoints up", of(p.up, p.all)}}
 	return h
+}
+
+// drainTakes is how long after an order, and before the end of the TTL, the page of a group expects the next step.
+const drainTakes = time.Minute
+
+// describeStop sets the headline of a group whose endpoints are all taken out.
+func (p *group) describeStop(h *heading, now time.Time) {
+	h.Title = p.stop.Statement(p.Name, now.Location())
+	if remark := p.stop.Remark(); remark != "" {
+		h.Text = "Note: " + remark + ". " + h.Text
+	}
+	switch {
+	case p.stop.Safe:
+		h.Text = "Open connections may remain, and some clients cache an address beyond its TTL. " + h.Text
+	case p.stop.InUse > 0:
+		h.Text = "Those names have one of its addresses under another host name or site. " + h.Text
+		h.Tone = toneWarn
+	case p.stop.CachedUntil.IsZero():
+		h.Tone, h.ChangesSoon = toneUnsure, now.Sub(p.ordered) < drainTakes
+	default:
+		h.Tone, h.ChangesSoon = toneUnsure, p.stop.CachedUntil.Sub(now) < drainTakes
+	}
 }
 
 // sparesText says whether the names could do without the group.

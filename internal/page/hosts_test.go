@@ -116,7 +116,7 @@ func TestIPv6IsNoSpareForIPv4(t *testing.T) {
 
 func TestDrainedHostThatStillServesSaysSo(t *testing.T) {
 	_, h := siteWithStandby(t, nil)
-	for host, want := range map[string]string{"192.0.2.1": "192.0.2.1 still gets clients", active: active + " is taken out"} {
+	for host, want := range map[string]string{"192.0.2.1": "192.0.2.1 still gets clients", active: "rota wants " + active + " out of the DNS"} {
 		path := hostPath(host)
 		preview := ask(h, http.MethodPost, path, formWith(t, load(h, path), "Drain this host everywhere…"))
 		form := formWith(t, preview.Body.String(), "Drain it")

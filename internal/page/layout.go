@@ -95,6 +95,10 @@ func (f *frame) onlyReads() bool { return auth.AccessOperator.Allows(f.Caller.Se
 type notice struct {
 	Bad  bool
 	Text string
+
+	// IsSnapshot says that the text describes the situation at one moment, so the script removes it when the situation
+	// changes. A refusal stays true.
+	IsSnapshot bool
 }
 
 // place is where a page is, which decides how it names other pages.

@@ -20,11 +20,20 @@ func (s *Site) loginPage(w http.ResponseWriter, r *http.Request) {
 	if r.FormValue(api.RefusedFormParameter) != "" {
 		p.Notice = refusedFormNotice(api.CallerOf(r.Context()))
 	}
+	if err := s.api.Auth.CheckLoginCode(p.Code); err != nil && p.Code != "" {
+		p.Code, p.Notice = "", loginRefusal(err)
+	}
 	s.showLogin(w, r, p, http.StatusOK)
 }
 
+func loginRefusal(err error) *notice { return &notice{Bad: true, Text: capitalized(err.Error())} }
+
 // refusedFormNotice tells the sender of a form that it had no effect. The page itself explains the other causes.
 func refusedFormNotice(c api.Caller) *notice {
+	if role := max(c.Session, c.Role); role == auth.RoleViewer && (c.ByProxy || c.Session == role) {
+		const text = "Nothing was changed, because the role viewer may only read. Sign in as an operator, and repeat the action."
+		return &notice{Bad: true, Text: text}
+	}
 	cause := ""
 	if c.Session == auth.RoleNone && !c.ByProxy && c.WhyNoRole == "" {
 		cause = ", because your browser session has ended. A session ends after 12 hours, and when rota restarts"
@@ -66,7 +75,7 @@ func (s *Site) login(w http.ResponseWriter, r *http.Request) {
 		to.Tab, err = s.api.Auth.SignIn(w, r, strings.TrimSpace(r.PostFormValue("token")))
 	}
 	if err != nil {
-		s.showLogin(w, r, &login{Next: next, Notice: &notice{Bad: true, Text: err.Error()}}, statusOf(err))
+		s.showLogin(w, r, &login{Next: next, Notice: loginRefusal(err)}, statusOf(err))
 		return
 	}
 	to.redirect(w, next)

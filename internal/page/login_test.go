@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
 // Who may not read sees the page for signing in, which does not tell about the node.
@@ -46,4 +47,25 @@ func TestRefusedLoginKeepsItsCode(t *testing.T) {
 	if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), `name="code" value="ABCDEF"`) {
 		t.Errorf("%d\n%s", w.Code, w.Body)
 	}
+}
+
+func TestInvalidLinkSaysSoBeforeTheClick(t *testing.T) {
+	_, h := siteWith(t, 1)
+	statustest.Mentions(t, load(h, "/login?code=ABCDEF"), "older than 5 minutes", `name="token"`, "!signs you in", `!name="code"`)
+}
+
+func TestFormOfAViewerLeadsToAPage(t *testing.T) {
+	_, h := siteWith(t, 1, func(o *api.Options) { o.LocalRole = auth.RoleViewer })
+	browser := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Set("Accept", "text/html")
+		h.ServeHTTP(w, r)
+	})
+	w := askOnce(browser, http.MethodPost, "/cluster", url.Values{"do": {"freeze"}})
+	to := strings.TrimPrefix(w.Header().Get("Location"), ".")
+	if w.Code != http.StatusSeeOther || !strings.HasPrefix(to, "/login?") {
+		t.Fatalf("%d, to %q: %s", w.Code, to, w.Body)
+	}
+	statustest.Mentions(t, load(h, to), "Nothing was changed")
+	statustest.Mentions(t, refusedFormNotice(api.Caller{Role: auth.RoleViewer, Session: auth.RoleViewer}).Text, "may only read")
+	statustest.Mentions(t, refusedFormNotice(api.Caller{Role: auth.RoleViewer, Session: auth.RoleOperator}).Text, "!may only read")
 }

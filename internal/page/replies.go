@@ -28,7 +28,8 @@ type reply struct {
 // page is updated.
 func (s *Site) redirectToReply(w http.ResponseWriter, r *http.Request, done impact) {
 	at := s.now().In(zoneOf(r)).Format("15:04:05 MST")
-	s.redirect(w, r, replyParameter, reply{notice: &notice{Bad: done.trouble, Text: at + ": " + strings.TrimSpace(done.Text)}})
+	result := &notice{Bad: done.trouble, Text: at + ": " + strings.TrimSpace(done.Text), IsSnapshot: true}
+	s.redirect(w, r, replyParameter, reply{notice: result})
 }
 
 // redirect sends the browser to the page of the form, which then shows the reply.

@@ -51,7 +51,7 @@ func shiftTargets(svc *rota.Service) []string {
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		sites = append(sites, "site:"+e.Site)
-		hosts = append(hosts, hostOf(e))
+		hosts = append(hosts, api.HostOf(e))
 		if !e.Alias {
 			addresses = append(addresses, e.Address.String())
 		}

@@ -40,11 +40,10 @@ await look("a failover by hand");
 await click("Preview the end of the failover");
 await page.locator(".forecast").getByText("75 %").waitFor();
 await click("End the failover");
+await page.locator(".result").getByText("You have ended the failover").waitFor();
 await share("127.0.0.21", "75 %");
 
 // rota fails over by itself while the page is open.
-await page.locator(".result").getByText("You have ended the failover").waitFor();
-await page.waitForTimeout(5000); // the reply outlasts the first seconds in any case
 await ask("fail the main site");
 await page.locator("main .result").waitFor({state: "detached"});
 await page.getByText("Waiting for a failback").waitFor();

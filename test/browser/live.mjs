@@ -112,12 +112,13 @@ await clickAndLoad(page.getByRole("link", {name: "Cluster", exact: true}));
 const reason = page.locator("#freeze [name=reason]");
 await reason.fill("new router");
 await reason.blur();
-await ask("freeze --reason other");
+await ask("freeze --reason " + "x".repeat(200));
 await page.locator("#note").getByText("while you edit").waitFor();
 check(await reason.inputValue() == "new router", "an update has removed what was typed");
 await reason.fill("");
 await reason.blur();
 await button("End the freeze").waitFor({timeout: 20_000}); // sooner than the update of every minute
+check(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), "a long reason widens the page");
 await ask("thaw");
 
 // A restart ends the session. Local callers may still read, so the page stays current.

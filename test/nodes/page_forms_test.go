@@ -46,16 +46,23 @@ func TestButtonsWithoutALeader(t *testing.T) {
 				if x.frozen {
 					m.PressButton(x.path, m.Page(x.path), "Freeze", "reason=repair")
 				}
-				for _, other := range m.Others() {
-					other.Kill()
-				}
-				time.Sleep(30 * time.Second)
 				page := m.Page(x.path)
 				if x.preview != "" {
 					page = m.PressButton(x.path, page, x.preview, "")
 				}
-				reply := m.PressButton(x.path, page, x.button, "reason=repair")
-				statustest.Mentions(t, nodetest.NoticeOfPage.FindString(reply), "result bad", x.says)
+				for _, other := range m.Others() {
+					other.Kill()
+				}
+				time.Sleep(30 * time.Second)
+				if x.preview != "" {
+					preview := m.PressButton(x.path, m.Page(x.path), x.preview, "")
+					statustest.Mentions(t, preview, "has no leader, so this page cannot", " --here --for", "!>"+x.button+"</button>")
+				}
+				reply := nodetest.NoticeOfPage.FindString(m.PressButton(x.path, page, x.button, "reason=repair"))
+				statustest.Mentions(t, reply, "result bad", x.says)
+				if x.path == "/cluster" { // a freeze and its end begin with this node
+					statustest.Mentions(t, reply, "!nothing was changed")
+				}
 			})
 		})
 	}

@@ -54,6 +54,27 @@ func (l *loginCodes) take(code string, now time.Time) (x login, ok bool) {
 	return x, ok && now.Before(x.until)
 }
 
+// has reports whether a code is valid, without using it up.
+func (l *loginCodes) has(code string, now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	x, ok := l.codes[sha256.Sum256([]byte(code))]
+	return ok && now.Before(x.until)
+}
+
+func invalidCodeError() error {
+	const text = "this link was already used, or is older than %.0f minutes: run `rota login` again"
+	return httpError(http.StatusUnauthorized, text, codeLife.Minutes())
+}
+
+// CheckLoginCode returns the error of SignInByCode for a code that is used or expired. A valid code stays valid.
+func (s *Gate) CheckLoginCode(code string) error {
+	if !s.logins.has(code, s.now()) {
+		return invalidCodeError()
+	}
+	return nil
+}
+
 // NewLoginCode returns a code for SignInByCode, with the rights of a caller. author is the name that it claims.
 func (s *Gate) NewLoginCode(c Caller, author string) (code string, expires time.Time, err error) {
 	if !c.Unix && (c.token == [sha256.Size]byte{} || c.session != nil) {
@@ -62,7 +83,8 @@ func (s *Gate) NewLoginCode(c Caller, author string) (code string, expires time.
 	now := s.now()
 	x := login{c, c.Author(author), now.Add(codeLife)}
 	if code = s.logins.add(x, now); code == "" {
-		return "", expires, httpError(http.StatusTooManyRequests, "%d login codes are not used yet: use one, or wait %v", maxCodes, codeLife)
+		return "", expires, httpError(http.StatusTooManyRequests, "%d login codes are not used yet: use one, or wait %.0f minutes",
+			maxCodes, codeLife.Minutes())
 	}
 	s.log.Info("login code created", "name", x.name, "actor", c.Actor)
 	return code, x.until, nil
@@ -72,7 +94,7 @@ func (s *Gate) NewLoginCode(c Caller, author string) (code string, expires time.
 func (s *Gate) SignInByCode(w http.ResponseWriter, r *http.Request, code string) (tab string, err error) {
 	x, ok := s.logins.take(code, s.now())
 	if !ok {
-		return "", httpError(http.StatusUnauthorized, "this address was used already, or is older than %v: run `rota login` again", codeLife)
+		return "", invalidCodeError()
 	}
 	next := session{name: x.name, actor: x.caller.Actor, token: x.caller.token}
 	if x.caller.Unix {

@@ -6,6 +6,7 @@
 // # Files
 //
 //   - One endpoint that enters or leaves the answer: step.go, serving.go, drained.go
+//   - Whether a server can be stopped, from the drains of all its endpoints: stop.go
 //   - A changed definition, in rota's answer and in each DNS: definition.go, nameservers.go
 //   - A number that a check reads: condition.go
 package progress

@@ -68,6 +68,7 @@ func (f DrainFacts) Drained(e status.EndpointView) Step {
 	if until.After(now) {
 		step := Waiting("%s; caches may have it until %s", removed, end)
 		step.Detail = " (in " + humanize.Span(until.Sub(now)) + ")"
+		step.CachedUntil = until
 		return step
 	}
 	step := Reached(drained)

@@ -1,6 +1,9 @@
 package progress
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 // Step is the point that a change has reached.
 type Step struct {
@@ -10,6 +13,8 @@ type Step struct {
 	Detail string `json:"detail,omitempty" doc:"Continues the text with times, which may differ in each reply."`
 
 	NotTried string `json:"not_tried,omitempty" doc:"With done: what rota could not confirm, and on what it has relied instead."`
+
+	CachedUntil time.Time `json:"cached_until,omitzero" doc:"For drained, if only resolvers may still have the endpoint: until when."`
 }
 
 // Waiting returns a step that may end without help.

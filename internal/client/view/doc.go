@@ -7,7 +7,7 @@
 //   - The status of all services for people, and for scripts: terminal.go, overview.go, servicetable.go
 //   - Findings, and steps that people paste: findings.go
 //   - The status of some services: selection.go
-//   - Parts of a status: service.go, problems.go, failover.go, proof.go, freeze.go, shift.go, dnssec.go
+//   - Parts of a status: service.go, problems.go, failover.go, proof.go, freeze.go, drains.go, shift.go, dnssec.go
 //   - Sites and clients in an explanation: places.go
 //   - What clients would get: forecast.go
 //   - Plans of publishers: plan.go, replacements.go

@@ -32,6 +32,7 @@ type Overview struct {
 
 	Maintenance api.List[status.MaintenanceView] `json:"maintenance"`
 	Failover    *status.FailoverReport           `json:"failover,omitempty"`
+	Drains      []api.HostDrain                  `json:"drains,omitempty"`
 
 	Terminal bool   `json:"-"` // a person reads the text
 	Screen   Screen `json:"-"`
@@ -68,6 +69,7 @@ func (o *Overview) readNode(ctx context.Context, c *client.Client, brief bool) (
 			return err
 		}
 	}
+	o.readDrains(ctx, c)
 	if o.Cluster, err = c.Cluster(ctx); err != nil {
 		return err
 	}
@@ -92,6 +94,7 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 	writeProblems(b, slices.DeleteFunc(slices.Clone(o.Problems.Items), isFreeze), o.Screen, hints, now)
 	writeFailoverReport(b, o.Failover, o.Screen, hints, now)
 	o.writeNode(b, hints, now)
+	writeDrains(b, o.Drains, o.Screen, hints)
 	b.WriteByte('\n')
 	items := o.listed()
 	if len(items) > 0 {

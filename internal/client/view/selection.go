@@ -25,6 +25,7 @@ type Selection struct {
 	Problems  []problem.Problem     `json:"problems"`
 
 	Failover *status.ServiceFailover `json:"failover,omitempty"` // nil: several services match
+	Drains   []api.HostDrain         `json:"drains,omitempty"`   // of the matching endpoints; see ReadDrains
 
 	Screen *Screen `json:"-"` // of the person who reads the text; nil: a script may read it
 }
@@ -75,12 +76,23 @@ func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selec
 	return s, nil
 }
 
+// ReadDrains adds whether the hosts of the endpoints are safe to stop. It sends no request if none is taken out.
+func (s *Selection) ReadDrains(ctx context.Context, cl *client.Client, match string) {
+	if slices.ContainsFunc(s.Endpoints, func(e status.EndpointView) bool { return e.Override.TakesOut() }) {
+		s.Drains = readDrains(ctx, cl, match)
+	}
+}
+
 // Write writes the selection. match is what the user asked for.
 func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now time.Time) {
 	if s.Screen != nil {
 		s.writeForPeople(b, match, hints, now)
 	} else {
 		s.writeForScripts(b, match, hints, now)
+	}
+	if len(s.Drains) > 0 {
+		b.WriteByte('\n')
+		writeDrains(b, s.Drains, *cmp.Or(s.Screen, &Screen{}), hints)
 	}
 	s.writeDrainAdvice(b, match, hints)
 }

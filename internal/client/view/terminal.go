@@ -74,6 +74,7 @@ func (g *Glance) writeCauses(b *strings.Builder, hints Hints, now time.Time) {
 // writeState writes whether the next failover would work, and the state of rota itself.
 func (g *Glance) writeState(b *strings.Builder, hints Hints, now time.Time) {
 	before := b.Len()
+	writeDrains(b, g.node.Drains, g.Screen, hints)
 	if outlook := g.Digest.Failover; outlook != "" {
 		if r := g.node.Failover; r != nil && r.Heading() != "" {
 			outlook += "; `" + hints.Command("rota status NAME") + "` says why"

@@ -104,7 +104,6 @@
     const lookalikes = () => all(focused.localName, part).filter(control => identity(control) == wanted);
     const position = hadFocus ? lookalikes().indexOf(focused) : -1;
     part.className = next.className;
-    part.toggleAttribute("data-fast", next.hasAttribute("data-fast"));
     part.replaceChildren(...next.childNodes); // screen readers announce new content, but not a new headline element
     if (!hadFocus) return;
     const successor = lookalikes()[position] ?? part;
@@ -112,17 +111,23 @@
     successor.focus({preventScroll: true});
   };
 
-  // A green reply must not stand above a later outage. In the first seconds, a new headline comes from the action itself.
-  const shownSince = performance.now(), settlingTime = 5000;
-  const dropOutdatedReply = page => {
-    const hasNewHeadline = find("h1")?.textContent != find("h1", page)?.textContent;
-    const hasNewTrouble = hasNewHeadline && find("#headline:is(.bad,.warn)", page);
-    if (hasNewTrouble && performance.now() - shownSince > settlingTime) find("main .result:not(.bad)")?.remove();
+  // A reply or a forecast describes the situation in which the page was opened, and no update renews it. It disappears
+  // when the headline or a state on the page has changed, but not before the reader has had time to read it.
+  const factsOf = page => JSON.stringify([
+    find("#headline", page)?.className,
+    all("h1, [data-part] :is(.s,[data-fact])", page).map(fact => fact.textContent),
+  ]);
+  const firstFacts = factsOf(document), readingTime = 8000;
+  let latestFacts = firstFacts, wasRead = false;
+  const dropOutdatedSnapshots = () => {
+    if (wasRead && latestFacts != firstFacts) all("[data-snapshot]").forEach(snapshot => snapshot.remove());
   };
+  setTimeout(() => { wasRead = true; dropOutdatedSnapshots(); }, readingTime);
 
   // replaceParts returns the parts that it had to leave outdated.
   const replaceParts = page => {
-    dropOutdatedReply(page);
+    latestFacts = factsOf(page);
+    dropOutdatedSnapshots();
     const main = find("main"), old = all("[data-part]"), parts = all("[data-part]", page);
     const hasOtherParts = old.map(p => p.id).join() != parts.map(p => p.id).join();
     const showsReply = find(".preview,.result", main); // which no update has
@@ -133,6 +138,7 @@
     const left = [];
     for (const part of old) {
       const next = page.getElementById(part.id) ?? part.cloneNode(); // a part that is gone becomes empty
+      part.toggleAttribute("data-fast", next.hasAttribute("data-fast"));
       if (part.innerHTML == next.innerHTML && part.className == next.className) continue;
       if (isInUse(part)) left.push(part); else replaceContent(part, next);
     }
@@ -304,7 +310,7 @@
   };
 
   const secondsBetweenLoads = () => {
-    if (find("[data-fast]")) return 2; // a chart of seconds moves on all the time
+    if (find("[data-fast]")) return 2; // a chart of seconds moves on, or a drain is about to reach its next step
     // Some doubts end by time alone: a change that is still not written means a dead address, and a remembered verdict is
     // confirmed without an event.
     if (find(".slab.unsure")) return 10;
