@@ -70,9 +70,9 @@ const RefusedFormParameter = "refused"
 
 // refusePage answers a request for a page that was refused: a browser that has no right to see a page, or to send its form, is sent to the page for
 // signing in, and from there to the page with the form.
-func refusePage(w http.ResponseWriter, r *http.Request, bad *auth.Refusal, hasRole bool) {
+func refusePage(w http.ResponseWriter, r *http.Request, bad *auth.Refusal, roleIsTooLow bool) {
 	// A form of another site is forbidden too, and signing in does not help it.
-	lacksRight := bad.Status == http.StatusForbidden && (r.Method == http.MethodGet || !hasRole)
+	lacksRight := bad.Status == http.StatusForbidden && (r.Method == http.MethodGet || roleIsTooLow)
 	signIn := bad.Status == http.StatusUnauthorized || bad.Status == http.StatusMisdirectedRequest || lacksRight
 	if signIn && strings.Contains(r.Header.Get("Accept"), "text/html") {
 		query := url.Values{"next": {LocalPath(PagePath(r))}}

@@ -65,7 +65,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		}
 		s.log.Info("request refused", attrs...)
 		if s.pages[pattern] {
-			refusePage(w, r, bad, s.access[pattern].Allows(c.Role))
+			roleIsTooLow := c.Role != auth.RoleNone && !s.access[pattern].Allows(c.Role)
+			refusePage(w, r, bad, roleIsTooLow)
 			return
 		}
 		refuse(w, r, bad)

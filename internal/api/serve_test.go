@@ -40,7 +40,7 @@ func TestAccess(t *testing.T) {
 		"GET /api/v1/maintenance": auth.AccessRead, "POST /api/v1/failback": auth.AccessOperator,
 		"POST /api/v1/shift": auth.AccessOperator, "DELETE /api/v1/shift": auth.AccessOperator,
 		"GET /api/v1/dnssec": auth.AccessKnown, "POST /api/v1/dnssec/roll": auth.AccessAdmin, "POST /api/v1/dnssec/start": auth.AccessAdmin, "POST /api/v1/dnssec/confirm": auth.AccessAdmin,
-		"GET /api/v1/records": auth.AccessKnown, "GET /api/v1/drift": auth.AccessKnown,
+		"GET /api/v1/records": auth.AccessKnown, "GET /api/v1/drains drift": auth.AccessKnown,
 		"POST /api/v1/instructions": auth.AccessOperator, "POST /api/v1/freeze": auth.AccessOperator, "DELETE /api/v1/freeze": auth.AccessOperator,
 		"POST /api/v1/opinions": auth.AccessAgent, "GET /api/v1/whoami": auth.AccessPublic, "POST /api/v1/logins": auth.AccessOperator, "POST /api/v1/probes": auth.AccessOperator,
 		"POST /api/v1/notify/test": auth.AccessOperator, "POST /api/v1/what-if": auth.AccessKnown,
