@@ -40,7 +40,7 @@ func TestAccess(t *testing.T) {
 		"GET /api/v1/maintenance": auth.AccessRead, "POST /api/v1/failback": auth.AccessOperator,
 		"POST /api/v1/shift": auth.AccessOperator, "DELETE /api/v1/shift": auth.AccessOperator,
 		"GET /api/v1/dnssec": auth.AccessKnown, "POST /api/v1/dnssec/roll": auth.AccessAdmin, "POST /api/v1/dnssec/start": auth.AccessAdmin, "POST /api/v1/dnssec/confirm": auth.AccessAdmin,
-		"GET /api/v1/records": auth.AccessKnown, "GET /api/v1/drains drift": auth.AccessKnown,
+		"GET /api/v1/records": auth.AccessKnown, "GET /api/v1/drift": auth.AccessKnown,
 		"POST /api/v1/instructions": auth.AccessOperator, "POST /api/v1/freeze": auth.AccessOperator, "DELETE /api/v1/freeze": auth.AccessOperator,
 		"POST /api/v1/opinions": auth.AccessAgent, "GET /api/v1/whoami": auth.AccessPublic, "POST /api/v1/logins": auth.AccessOperator, "POST /api/v1/probes": auth.AccessOperator,
 		"POST /api/v1/notify/test": auth.AccessOperator, "POST /api/v1/what-if": auth.AccessKnown,
@@ -59,6 +59,7 @@ func TestAccess(t *testing.T) {
 		"GET /health": auth.AccessPublic, "GET /healthz": auth.AccessPublic, "GET /-/healthy": auth.AccessPublic, "GET /-/ready": auth.AccessPublic,
 	}
 	want["GET "+ProgressPath] = auth.AccessKnown
+	want["GET "+DrainsPath] = auth.AccessKnown
 	want["POST /api/v1/failover"], want["DELETE /api/v1/failover"], want["GET /api/v1/config/services"] = auth.AccessOperator, auth.AccessOperator, auth.AccessKnown
 	for _, path := range []string{"/api/v1/config/services/{name}", "/api/v1/config/services/{name}/endpoints/{endpoint}"} {
 		want["GET "+path], want["PUT "+path], want["DELETE "+path] = auth.AccessKnown, auth.AccessOperator, auth.AccessOperator
