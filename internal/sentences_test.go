@@ -85,7 +85,7 @@ var anySentences = []exception{
 	{
 		"They search for what the user has typed, or parse it.",
 		[]string{
-			"page/filter.go:isInText", "provider/zonefile/signed.go:typeOf", "scenario/step.go:ParseStep",
+			"page/filter.go:isInText", "util/zoneread/zoneread.go:HasOwner", "scenario/step.go:ParseStep",
 			"scenario/step.go:splitWords", "scenario/testfile/conditions.go:matches",
 		},
 	},
@@ -98,7 +98,7 @@ var foreignSentences = []exception{
 		[]string{
 			"config/check_send_expect.go:pair", "config/discover_kubernetes.go:selectorFault", "config/certificate.go:checkKeyPair",
 			"config/grammar_values.go:parseName", "config/grammar_values.go:parseRegexp", "config/syntax/json.go:json",
-			"config/zone_file.go:record", "migrate/tree.go:yamlError", "probe/tls_certificates.go:explainRefusal",
+			"util/zoneread/data.go:Parse", "migrate/tree.go:yamlError", "probe/tls_certificates.go:explainRefusal",
 			"probe/result.go:alertBy", "probe/result.go:classify", "probe/result.go:classifyTLS",
 			"probe/check_http2.go:classifyReadError", "probe/tls_certificates.go:parse",
 		},

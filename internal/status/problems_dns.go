@@ -91,7 +91,7 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Fi
 	for _, n := range names {
 		about = append(about, publisher+" "+n)
 	}
-	why := strings.TrimSuffix(strings.TrimPrefix(zones[0].Errors(), zones[0].Zone.Short()+": "), ".")
+	why := strings.TrimSuffix(strings.TrimPrefix(zones[0].Error, zones[0].Zone.Short()+": "), ".")
 	what, rest := "", ""
 	if only := rota.ShortNames(zones[0].Names); len(zones) == 1 && len(only) > 0 {
 		if causes := zones[0].Refusals; len(causes) == 1 {
@@ -101,7 +101,7 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Fi
 	}
 	why = ": " + why + "."
 	if len(zones) == 1 && len(zones[0].Refusals) > 1 { // each cause names its names
-		what, why = " "+humanize.Count(len(zones[0].Names), "name"), "."+strings.TrimPrefix(why, ":")
+		what, why = " "+humanize.Count(len(zones[0].Names), "name"), ". "+zones[0].Errors()+"."
 		p.Next = "rota status " + text.ShellWord(zones[0].Names[0].Short())
 	}
 	return Finding{Problem: p, About: about, writeError: "rota cannot write" + what + " to the DNS" + why, write: func(p *problem.Problem) {
