@@ -18,7 +18,8 @@ type Answer struct {
 	Endpoints []Answered
 	Nothing   float64 // the share of the clients that get no address, or the fallback
 	Unlisted  float64 // the share that gets records of no present endpoint, which nobody checks
-	Assumed   bool    // the shares are those that rota wants in a DNS which this node does not read
+	Assumed   bool    // some DNS may have other records, which this node does not know
+	Missed    bool    // that was so until now
 	Unread    bool    // the shares are not known, so the last shares stay
 }
 
@@ -109,6 +110,9 @@ func (s *Store) SetAnswer(name rota.Name, a Answer) {
 	}
 	x.account.AssumedUntil = x.account.lastAssumed(at)
 	someDown := slices.ContainsFunc(next, func(e Answered) bool { return e.Health == Down })
+	if someDown && a.Missed {
+		x.account.AssumedUntil = now
+	}
 	if someDown && (a.Assumed || a.Unread) {
 		x.account.AssumesSince = cmp.Or(x.account.AssumesSince, at)
 	} else {

@@ -329,6 +329,18 @@ func (m *leaseMode) Records(after uint64, limit int) []explain.Record {
 	return nil
 }
 
+func (m *leaseMode) writesAfter(index uint64) (out []explain.Record) {
+	if m.term.Load() != nil {
+		return m.Records(index, 0)
+	}
+	for _, e := range m.follower.current.Load().writes {
+		if e.Index > index {
+			out = append(out, explain.Record{Event: e})
+		}
+	}
+	return out
+}
+
 func (m *leaseMode) Now() time.Time {
 	if t := m.term.Load(); t != nil {
 		return t.own.raft.Now()

@@ -52,8 +52,9 @@ type follower struct {
 
 // followed is the newest state that a replica may answer from. It is never changed.
 type followed struct {
-	state   *state.State // never nil; empty: there is none yet
-	cluster string       // id of the installation
+	state   *state.State  // never nil; empty: there is none yet
+	cluster string        // id of the installation
+	writes  []state.Event // what publishers have written lately, oldest first
 
 	// Of the last stored state that could be read, also if it lacked the services.
 	index  uint64
@@ -178,6 +179,7 @@ func (f *follower) decode(data map[string][]byte) {
 	switch next.cluster, next.index, next.leader = id, st.Index(), st.Lead().Node; {
 	case isComplete(data) && !st.IsEmpty():
 		next.state, f.decoded = st, packed
+		next.writes, _ = unpackWrites(data[storedWrites]) // only the availability needs them
 	case data[onlyOrders] != nil:
 		err = errors.New("the stored state has no services, because they are too large for the ConfigMap")
 	}

@@ -62,6 +62,8 @@ type mode interface {
 	// close is for a node that never ran.
 	close() error
 
+	// writesAfter is Records without a limit. A node that has no events still returns the recent writes of publishers.
+	writesAfter(index uint64) []explain.Record
 	// needOwnLog returns Node.own, or an error that says where to ask.
 	needOwnLog() (*ownLog, error)
 	// stalledSince returns since when nothing is committed, or reaches this node; zero: it does.
@@ -114,6 +116,8 @@ func (m raftMode) anotherNotifies() bool                { return false }
 
 // withLeaderVotes adds nothing: each node probes all the time.
 func (raftMode) withLeaderVotes(own *rota.Report) *rota.Report { return own }
+
+func (m raftMode) writesAfter(index uint64) []explain.Record { return m.Records(index, 0) }
 
 func (m raftMode) whyNotStarted() error {
 	if !lifecycle.CaughtUp(m) {

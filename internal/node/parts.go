@@ -165,7 +165,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	n.history = recorder.New(recorder.Options{
 		Log: log, Name: n.name, Dir: n.dir, Events: events, Leads: n.Leads, DecisionsChanged: changed, GiveWay: busy.giveWay,
 		Committed: n.states.committed, Frozen: n.states.answeredIfFrozen, AloneSince: n.local.aloneSince,
-		Reports: n.knownReports, RouteLimits: n.routeLimits, OldTTLs: n.oldTTLs.current,
+		Reports: n.knownReports, RouteLimits: n.routeLimits, OldTTLs: n.oldTTLs.current, Writes: n.mode.writesAfter,
 		View: func() *status.View { return n.api.Reader.View() },
 	})
 	n.incidents = &incidentKeeper{

@@ -94,6 +94,8 @@ func (v *evidence) readNodeFaults(troubles []rota.Trouble) {
 				n := rota.Name(name + ".")
 				v.nodeFaults[n] = cmp.Or(v.nodeFaults[n], problem.GetsSomeDead)
 			}
+		case t.Kind == rota.TroubleDead:
+			v.deadInDNS = &t
 		case troublesShownAs[t.Kind] == problem.KindFailing:
 			v.failedWrites = append(v.failedWrites, t)
 		case isStrict && t.Concerns != nil: // only this node's own troubles have Concerns

@@ -36,8 +36,10 @@ type evidence struct {
 	alone         bool     // this node decides alone, so the former votes of others do not count
 	takesNoOrders bool     // with undecided: overrides do not reach it either
 
+	members      []cluster.Member           // none under a Lease
 	frozenNodes  []string                   // the other nodes that are frozen alone
 	failedWrites []rota.Trouble             // what the leader reports of its publishers
+	deadInDNS    *rota.Trouble              // likewise, of dead addresses in another DNS; nil: nothing
 	withheld     map[rota.Name]bool         // the names for which this node answers SERVFAIL
 	nodeFaults   map[rota.Name]problem.Gets // see NodeFaults
 }
@@ -212,6 +214,7 @@ func (v *evidence) readCluster(cluster func() ClusterStatus) {
 	}
 	c := cluster()
 	v.HasAllReports, v.Removed = c.Leading, c.Removed
+	v.members = c.Members
 	v.readNodeFaults(c.Troubles)
 	v.alone, v.aloneFor = !c.AloneSince.IsZero(), c.AloneFor
 	if c.Leader != c.Node {

@@ -10,7 +10,6 @@ import (
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/provider"
-	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/selection"
@@ -26,6 +25,7 @@ type servedAnswers struct {
 	frozen *state.State                     // from which the own name server answers; nil: the node is not frozen
 	routes map[string]*provider.RouteLimits // of the publishers whose DNS chooses by area or weight
 	undone undoneChange                     // counts in place of the records that were read
+	writes leaderWrites                     // count where this node reads no records
 
 	oldTTLs readiness.OldTTLs
 }
@@ -60,6 +60,7 @@ func (s servedAnswers) changedSince(before servedAnswers) (names []rota.Name) {
 		names = slices.AppendSeq(names, maps.Keys(v.NodeFaults()))
 		names = slices.AppendSeq(names, maps.Keys(was.NodeFaults()))
 	}
+	names = append(names, v.DeadAtLeaderSince(was)...)
 	old := before.zones()
 	for key, z := range s.zones() {
 		names = append(names, differingNames(old[key].Records, z.Records)...)
@@ -188,17 +189,24 @@ func (r recordShares) addEqually(records []string, share float64) {
 // answer returns what the clients of a service get. looked is when the recorder last saw the service unchanged. In a
 // surge that is up to a minute ago, so the time of the change is taken from the state.
 func (s servedAnswers) answer(svc *rota.Service, looked time.Time) history.Answer {
-	st := s.view.State
-	sel := st.Selection(svc.Name)
+	sel := s.view.State.Selection(svc.Name)
 	if sel == nil {
 		return history.Answer{}
 	}
-	out := history.Answer{At: rota.Later(looked, sel.At), TTL: svc.TTL}
+	out := history.Answer{At: sel.At, TTL: svc.TTL}
 	shares := recordShares{}
 	for _, publisher := range svc.Publish {
 		sets, written, isRead := s.view.Reading(publisher, svc)
 		if publisher == s.undone.publisher {
 			sets, isRead = s.undone.applyTo(sets), true
+		}
+		if known := s.writes[publishedName{publisher, svc.Name}]; known != nil && !isRead && known.says() {
+			sets, written, isRead = known.sets, known.at, true
+			out.Missed = out.Missed || known.isMissed || known.isGuessed
+			out.Assumed = out.Assumed || s.view.LeaderReportsDead(svc.Name) && !s.hasDead(svc, sets)
+			if known.isGuessed {
+				looked = written
+			}
 		}
 		switch {
 		case publisher == rota.Embedded:
@@ -209,13 +217,11 @@ func (s servedAnswers) answer(svc *rota.Service, looked time.Time) history.Answe
 			for _, set := range sets {
 				out.TTL = max(out.TTL, set.TTL)
 			}
-		case s.view.ReadsDNS(publisher) || sel.WarmingUp():
-			out.Assumed = true
 		default:
-			shares.addPublished(s.wantedRecords(st.Committed(), svc, publisher))
 			out.Assumed = true
 		}
 	}
+	out.At = rota.Later(out.At, looked)
 	out.Unread = out.Assumed && len(shares) == 0
 	for i := range svc.Endpoints {
 		e, since := pastHealth(s.view, sel, &svc.Endpoints[i])
@@ -228,15 +234,12 @@ func (s servedAnswers) answer(svc *rota.Service, looked time.Time) history.Answe
 	return out
 }
 
-func (s servedAnswers) wantedRecords(st *state.State, svc *rota.Service, publisher string) (sets []rota.RRset) {
-	limits := s.routes[publisher]
-	caps := provider.Capabilities{Routes: limits != nil, RouteLimits: limits}
-	for _, w := range publish.WantsOfService(st, svc, publisher, caps) {
-		if !w.Derived {
-			sets = append(sets, w.Set)
-		}
+// recordData returns the data of the record that leads to an endpoint.
+func recordData(e *rota.Endpoint) string {
+	if e.Alias {
+		return e.Name.String()
 	}
-	return sets
+	return e.Address.String()
 }
 
 // divide sets the shares of an answer. The addresses of an alias have equal parts of its share.
@@ -249,11 +252,7 @@ func (r recordShares) divide(svc *rota.Service, out *history.Answer) {
 	data := make([]string, len(svc.Endpoints))
 	addresses := map[string]float64{}
 	for i := range svc.Endpoints {
-		e := &svc.Endpoints[i]
-		data[i] = e.Address.String()
-		if e.Alias {
-			data[i] = e.Name.String()
-		}
+		data[i] = recordData(&svc.Endpoints[i])
 		addresses[data[i]]++
 	}
 	for i, d := range data {
@@ -285,10 +284,10 @@ func pastHealth(v *status.View, sel *selection.Selection, e *rota.Endpoint) (out
 	case verdict.Status == rota.Unknown:
 	case verdict.Status == rota.Down:
 		out.Health = history.Down
-		out.Failed, _ = v.FailureBegan(verdict, verdict.Since)
+		out.Failed = v.FailureBegan(verdict, verdict.Since)
 	case candidate != nil && candidate.Cause == selection.CauseDisputed:
 		out.Health = history.Down
-		out.Failed, _ = v.FailureBegan(verdict, sel.At)
+		out.Failed = v.FailureBegan(verdict, sel.At)
 	case !verdict.Disputed:
 		out.Health = history.Up
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
@@ -17,7 +18,7 @@ import (
 // One of two servers fails. Its clients lose 5 seconds of probing and half the TTL, and any time for which the DNS keeps
 // its address. The steps of the test are two minutes long.
 func TestAvailabilityFollowsTheDNS(t *testing.T) {
-	const prompt, late = 10 * time.Second, 70 * time.Second
+	const prompt, late, never = 10 * time.Second, 70 * time.Second, 123 * time.Second
 	bind := func(p *pastTest, addresses ...string) pastDNS {
 		zone := status.PublishedZone{Zone: "example.org.", Read: p.at, Written: p.at, Records: []rota.RRset{
 			{Name: "api.example.org.", Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.11"}},
@@ -46,6 +47,34 @@ func TestAvailabilityFollowsTheDNS(t *testing.T) {
 			}}
 		}
 	}
+	write := func(p *pastTest, old []string, addresses ...string) {
+		set := rota.RRset{Name: "www.example.org.", Type: rota.TypeA, TTL: 30}
+		c := rota.Change{Old: set, New: set}
+		c.Old.Data, c.New.Data = old, addresses
+		written := &state.Published{Publisher: "bind", Zone: "example.org.", Changes: []rota.Change{c}}
+		p.events = append(p.events, explain.Record{Event: state.Event{Kind: state.EventPublished, At: p.at, Published: written}})
+	}
+	both, dead := []string{"192.0.2.10", "192.0.2.11"}, []string{"192.0.2.11"}
+	leaderWritesIn := func(step int) func(*pastTest, int) {
+		return func(p *pastTest, now int) {
+			if now == step {
+				write(p, both, "192.0.2.10")
+			}
+		}
+	}
+	leaderUndoes := func(p *pastTest, step int) {
+		leaderWritesIn(1)(p, step)
+		if step == 2 {
+			write(p, dead, "192.0.2.10")
+		}
+	}
+	leaderReports := func(t rota.Trouble) func(*pastTest, int) {
+		return func(p *pastTest, _ int) { p.dns.troubles = []rota.Trouble{t} }
+	}
+	cannotWrite := rota.Trouble{Kind: rota.TroubleLeaderCannotWrite, Facts: rota.TroubleFacts{Publisher: "bind"}}
+	keepsDead := rota.Trouble{Kind: rota.TroubleDead, Subject: "www.example.org", Facts: rota.TroubleFacts{NamesAll: true}}
+	keepsOtherDead := keepsDead
+	keepsOtherDead.Subject = "api.example.org"
 	frozen := func(p *pastTest, step int) {
 		if step == 0 {
 			p.dns.frozen = p.state
@@ -57,11 +86,16 @@ func TestAvailabilityFollowsTheDNS(t *testing.T) {
 		want            history.Uptime
 	}{
 		{"the own name server", rota.Embedded, func(*pastTest, int) {}, history.Uptime{Unavailable: prompt}},
-		{"a frozen node", rota.Embedded, frozen, history.Uptime{Unavailable: 123 * time.Second}},
+		{"a frozen node", rota.Embedded, frozen, history.Uptime{Unavailable: never}},
 		{"BIND", "bind", writtenIn(1), history.Uptime{Unavailable: prompt}},
 		{"BIND refuses the update at first", "bind", writtenIn(2), history.Uptime{Unavailable: late}},
 		{"another writer", "bind", overwritten, history.Uptime{Unavailable: prompt + (60-30/2+60/2)*time.Second}},
-		{"a follower", "bind", func(*pastTest, int) {}, history.Uptime{Unavailable: prompt, Assumed: true}},
+		{"a follower", "bind", leaderWritesIn(1), history.Uptime{Unavailable: prompt}},
+		{"a follower, while BIND refuses at first", "bind", leaderWritesIn(2), history.Uptime{Unavailable: late}},
+		{"a follower, while the leader cannot write", "bind", leaderReports(cannotWrite), history.Uptime{Unavailable: never}},
+		{"a follower, while the leader holds the change", "bind", leaderReports(keepsDead), history.Uptime{Unavailable: never}},
+		{"a follower that gets no event", "bind", leaderReports(keepsOtherDead), history.Uptime{Unavailable: prompt, Assumed: true}},
+		{"a follower, with another writer", "bind", leaderUndoes, history.Uptime{Unavailable: prompt, Assumed: true}},
 	} {
 		p := newPastTest(t, true)
 		spec := p.state.Spec()
@@ -79,6 +113,27 @@ func TestAvailabilityFollowsTheDNS(t *testing.T) {
 		got := p.store.Availability("www.example.org.", false, time.Hour)[0].Periods[0]
 		if (got.Unavailable-c.want.Unavailable).Abs() >= time.Second || got.Observed != c.want.Observed || got.Assumed != c.want.Assumed {
 			t.Errorf("%s: got %+v, want %+v", c.what, got, c.want)
+		}
+	}
+}
+
+// A follower that starts while BIND refuses the leader has never seen the records, so it must not vouch for its figure.
+func TestFollowerThatStartsDuringAnOutage(t *testing.T) {
+	for _, leaderKeepsDead := range []bool{false, true} {
+		p := newPastTest(t, false)
+		spec := p.state.Spec()
+		spec.Services[0].Publish = []string{"bind"}
+		p.apply(state.Event{Kind: state.EventSpec, Spec: &spec})
+		p.report("ams", "ud")
+		p.report("fra", "ud")
+		p.judge(p.reports)
+		p.next()
+		if leaderKeepsDead {
+			p.dns.troubles = []rota.Trouble{{Kind: rota.TroubleDead, Subject: "www.example.org", Facts: rota.TroubleFacts{NamesAll: true}}}
+		}
+		p.next()
+		if got := p.store.Availability("www.example.org.", false, time.Hour)[0].Periods[0]; got.Assumed != leaderKeepsDead {
+			t.Errorf("the leader reports a dead address: %t; got %+v", leaderKeepsDead, got)
 		}
 	}
 }
@@ -140,6 +195,8 @@ func TestSharesInAnotherDNS(t *testing.T) {
 		{"the DNS has no weights", follower, "1.00 0.00 0.00"},
 		{"a deleted endpoint stays", read(rota.RRset{Data: []string{usual, deleted}}), "0.50 0.00 0.50"},
 	} {
+		c.served.writes = leaderWrites{}
+		c.served.writes.follow(c.served, servedAnswers{}, nil, map[rota.Name]bool{svc.Name: true})
 		a := c.served.answer(w.State().Service(svc.Name), time.Time{})
 		if got := fmt.Sprintf("%.2f %.2f %.2f", a.Endpoints[0].Share, a.Endpoints[1].Share, a.Unlisted); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.what, got, c.want)

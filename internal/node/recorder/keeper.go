@@ -7,7 +7,7 @@
 //
 //   - When the history is recorded and saved: keeper.go
 //   - The states of services, endpoints and votes: states.go
-//   - What clients got, for the availability: answers.go
+//   - What clients got, for the availability: answers.go, writes.go
 package recorder
 
 import (
@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -67,6 +68,7 @@ type Options struct {
 	Reports     func() []*rota.Report
 	RouteLimits func() map[string]*provider.RouteLimits
 	OldTTLs     func() readiness.OldTTLs
+	Writes      func(after uint64) []explain.Record // the remembered events after an index; at least those of publishers
 }
 
 // Keeper fills the history of a node, and keeps it in its file.
@@ -137,13 +139,15 @@ func (k *Keeper) record(ctx context.Context) {
 		}
 	}
 	var looked time.Time
+	var lastEvent uint64
 	for {
 		k.o.GiveWay(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		changed, began := k.o.DecisionsChanged.Wait(), time.Now()
-		r.record(k.served(), k.o.Reports(), k.o.Leads())
+		served, events := k.served(), k.eventsAfter(&lastEvent)
+		r.record(served, events, k.o.Reports(), k.o.Leads())
 		if time.Since(looked) >= historyLookEvery {
 			looked = time.Now()
 			k.pauseIfOutdated()
@@ -153,6 +157,16 @@ func (k *Keeper) record(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// eventsAfter returns the events after an index, and advances the index.
+func (k *Keeper) eventsAfter(index *uint64) []explain.Record {
+	*index = min(*index, k.o.Committed().Index()) // a replica that has lost the Lease returns to an earlier state
+	events := k.o.Writes(*index)
+	if len(events) > 0 {
+		*index = events[len(events)-1].Event.Index
+	}
+	return events
 }
 
 // served returns what this node knows of the records that clients get.

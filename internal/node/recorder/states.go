@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -29,7 +30,8 @@ type historyRecorder struct {
 }
 
 // record records what differs from the last call. leading says whether reports has those of all vantages; otherwise it has only this node's own.
-func (r *historyRecorder) record(served servedAnswers, reports []*rota.Report, leading bool) {
+// events has the events since the last call, for the writes of the leader.
+func (r *historyRecorder) record(served servedAnswers, events []explain.Record, reports []*rota.Report, leading bool) {
 	st, now := served.view.State, served.view.Now
 	changed := map[rota.Name]bool{} // false: only votes or probe times have changed
 	maps.Copy(changed, r.unsettled)
@@ -43,14 +45,22 @@ func (r *historyRecorder) record(served servedAnswers, reports []*rota.Report, l
 			changed[name] = true
 		}
 	}
-	looked := cmp.Or(r.looked, now)
-	r.served, r.looked = served, now
 	if st != r.state {
 		for _, name := range state.AffectedServices(r.state, st) {
 			changed[name] = true
 		}
 		r.state = st
 	}
+	late := len(r.incomplete) > 0 && now.Sub(r.since) >= historyPatience
+	if late {
+		maps.Copy(changed, r.incomplete)
+	}
+	if served.writes = r.served.writes; served.writes == nil {
+		served.writes = leaderWrites{}
+	}
+	served.writes.follow(served, r.served, events, changed)
+	looked := cmp.Or(r.looked, now)
+	r.served, r.looked = served, now
 	switch {
 	case !leading:
 		r.leads = time.Time{}
@@ -83,10 +93,6 @@ func (r *historyRecorder) record(served servedAnswers, reports []*rota.Report, l
 	vantages := r.vantages(spec.Vantages, heard, silent)
 	someoneVotes := slices.ContainsFunc(spec.Vantages, func(v rota.Vantage) bool { return heard[v.Name] != nil })
 	r.store.SetBlind(silent && !someoneVotes)
-	late := len(r.incomplete) > 0 && now.Sub(r.since) >= historyPatience
-	if late {
-		maps.Copy(changed, r.incomplete)
-	}
 	before := len(r.incomplete)
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
 		if !late && r.isIncomplete(st, name, now) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -28,6 +29,7 @@ type pastTest struct {
 	reports []*rota.Report
 	leading bool
 	dns     pastDNS
+	events  []explain.Record // that the recorder has not seen yet
 	*historyRecorder
 }
 
@@ -45,6 +47,9 @@ func (d pastDNS) served(st *state.State, reports []*rota.Report, now time.Time) 
 		Publishers: func() []status.PublisherStatus { return d.publishers },
 		Cluster: func() (c status.ClusterStatus) {
 			c.Leading, c.Troubles = d.publishers != nil, d.troubles
+			if !c.Leading {
+				c.Leader = "fra"
+			}
 			return c
 		},
 	}
@@ -114,7 +119,8 @@ func (p *pastTest) next() {
 	if !p.leading {
 		reports = slices.DeleteFunc(slices.Clone(reports), func(x *rota.Report) bool { return x.Vantage != "ams" })
 	}
-	p.record(p.dns.served(p.state, reports, p.at), reports, p.leading)
+	p.record(p.dns.served(p.state, reports, p.at), p.events, reports, p.leading)
+	p.events = nil
 	p.at = p.at.Add(2 * time.Minute)
 }
 
@@ -235,7 +241,7 @@ func TestNewServiceIsRecordedAtOnce(t *testing.T) {
 			p.report("ams", targets)
 			p.report("fra", targets)
 			p.judge(p.reports)
-			p.record(p.dns.served(p.state, p.reports, p.at), p.reports, true)
+			p.record(p.dns.served(p.state, p.reports, p.at), nil, p.reports, true)
 		}
 		record("--")
 		record("u-")
