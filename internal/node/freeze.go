@@ -147,7 +147,7 @@ func (z *freezer) readFile() {
 		z.log.Warn("this node is no longer frozen by its file", "cluster_frozen", st.Frozen() != nil)
 	case now != nil && was == nil:
 		z.frozen.Store(&frozenNode{*now, st})
-		z.log.Warn("this node is FROZEN: it writes to no DNS, and the answers of its name server do not change", "by", now.Actor, "since", now.At, "reason", now.Reason)
+		z.log.Warn("this node is FROZEN: it changes no DNS answer", "by", now.Actor, "since", now.At, "reason", now.Reason)
 	case now != nil && was.answers.ServiceList().Len() == 0 && lifecycle.CaughtUp(z.source.events) && hasAllAnswers(st): // it has started without its state
 		z.frozen.Store(&frozenNode{*now, st})
 	case now != nil && was.NodeFreeze != *now:

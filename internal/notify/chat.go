@@ -20,21 +20,24 @@ func (m *Message) openings() (out []opening) {
 	if len(m.Problems) > 0 {
 		p := &m.Problems[0]
 		o := opening{phrase: p.phrase(), full: m.heading(p) + "\n"}
+		if m.saysOutcome(p) {
+			o.phrase = p.failure.Clause
+		}
 		if !p.Since.IsZero() {
 			o.short = "Since " + timeAndAge(m.At, p.Since) + ".\n"
 		}
 		if !p.New {
-			o.full, o.short = knownHeading+o.full, knownHeading+o.short
+			o.full, o.short = knownPrefix+o.full, "Already reported. "+o.short
 		}
 		out = append(out, o)
 	}
 	if len(m.Missed) == 1 {
 		p := &m.Missed[0]
-		out = append(out, opening{p.phrase(), missedHeading + lines(missedLines(m.Missed), 1), "It lasted for " + p.period() + ".\n"})
+		out = append(out, opening{p.phrase(), prefixedLines(missedPrefix, missedLines(m.Missed), 1), "It lasted for " + p.period() + ".\n"})
 	}
 	if len(m.Over) == 1 && !m.Over[0].Since.IsZero() {
 		p := &m.Over[0]
-		out = append(out, opening{p.phrase(), overHeading + lines(overLines(m.Over), 1), "It lasted for " + humanize.Span(p.lasted()) + ".\n"})
+		out = append(out, opening{p.phrase(), prefixedLines(overPrefix, overLines(m.Over), 1), "It lasted for " + humanize.Span(p.lasted()) + ".\n"})
 	}
 	return out
 }
@@ -43,9 +46,9 @@ func (m *Message) openings() (out []opening) {
 func (m *Message) belowTitle(most int) string {
 	text, title := m.shortened(most), cutAtSpace(m.Title, maxTitle)
 	for _, o := range m.openings() {
-		clients, rest, found := strings.Cut(text, o.full)
-		if found && strings.TrimSpace(clients) == m.Clients && strings.Contains(title, o.phrase) {
-			return clients + o.short + rest
+		first, rest, found := strings.Cut(text, o.full)
+		if found && strings.TrimSpace(first) == m.firstLine() && strings.Contains(title, o.phrase) {
+			return first + o.short + rest
 		}
 	}
 	return text

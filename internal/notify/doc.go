@@ -5,7 +5,7 @@
 //
 //   - What is sent, and when: notifier.go, memory.go, look.go, harm.go, rules.go, durations.go, news.go, alerts.go, ids.go, renewal.go
 //   - When something fails: retry.go, restart.go, cutoff.go, line.go, unstored.go
-//   - The texts: message.go, past.go, chat.go, links.go, cut.go
+//   - The texts: message.go, sentences.go, past.go, chat.go, links.go, cut.go
 //   - Sending: sender.go, http.go
 //   - The list of the types of receivers: kinds.go. Each type has a file of its name, with its keys and its Sender: *.go
 package notify

@@ -78,11 +78,11 @@ const (
 	maxDetail  = 700 // bytes of the text of one problem in Text
 )
 
-// Headings in Text.
+// These words begin a line of Text that is not about a new problem. A heading would waste the second line of a message.
 const (
-	knownHeading  = "Already reported:\n\n"
-	missedHeading = "Began and ended since the last message:\n\n"
-	overHeading   = "Over:\n\n"
+	knownPrefix  = "Already reported: "
+	missedPrefix = "Already over. "
+	overPrefix   = "Over: "
 )
 
 // phrase says what is wrong with a subject.
@@ -158,11 +158,15 @@ func (m *Message) brief(v *View, to *Receiver) {
 }
 
 // answers returns the text of a message or an alert. Every type of receiver gets the same answers in the same order:
-// what clients get, what is broken, and whether the next failover would work.
+// whether to act, what clients get, what is broken, and whether the next failover would work. The first three are in
+// the first two lines, because a phone shows little more.
 func (m *Message) answers(broken string) string {
-	paragraphs := []string{m.Clients, strings.TrimRight(broken, "\n"), m.AlsoDown, m.Failover}
+	opening := strings.Trim(m.firstLine()+"\n"+broken, "\n")
+	paragraphs := []string{opening, m.AlsoDown, m.Failover}
 	return strings.Join(slices.DeleteFunc(paragraphs, func(p string) bool { return p == "" }), "\n\n")
 }
+
+func (m *Message) firstLine() string { return humanize.JoinSentences(m.Urgency.Text(), m.Clients) }
 
 // title names the worst thing that has happened to clients.
 func (m *Message) title(n *News, found []Notice) (string, occasion) {
@@ -242,16 +246,16 @@ func andMore(n int, what string) string {
 	return ", and " + humanize.Count(n, what)
 }
 
-// write returns the text of a message: the first problems with reason, begin and the command that explains them, and lists with some names of the others.
+// write returns the text of a message: the first problems with reason and begin, the next command, and lists with some names of the others.
 func (m *Message) write(detailed, named int) string {
 	var b strings.Builder
-	written := 0
+	written, said, lead := 0, saidSentences{}, m.leadingProblem(detailed)
+	said.onlyNew(m.Clients)
 	for _, part := range []struct {
-		title string
-		isNew bool
-	}{{"", true}, {knownHeading, false}} {
+		prefix, restHeading string
+		isNew               bool
+	}{{"", "Also:", true}, {knownPrefix, "Also reported before:", false}} {
 		var rest []string
-		title := part.title
 		for i := range m.Problems {
 			p := &m.Problems[i]
 			switch {
@@ -262,21 +266,19 @@ func (m *Message) write(detailed, named int) string {
 				continue
 			}
 			written++
-			b.WriteString(title)
-			title = ""
-			b.WriteString(m.heading(p) + "\n  " + cutAtSpace(m.detail(p), maxDetail) + "\n")
-			if p.Ends {
+			b.WriteString(part.prefix + m.heading(p) + "\n")
+			if detail := said.onlyNew(cutAtSpace(m.detail(p), maxDetail)); detail != "" {
+				b.WriteString("  " + detail + "\n")
+			}
+			if p == lead && p.Ends {
 				b.WriteString("  To end it: " + p.Next + "\n")
-			} else if p.Next != "" {
-				b.WriteString("  " + p.Next + "\n")
+			} else if p == lead {
+				b.WriteString("  Next: " + p.Next + "\n")
 			}
 			b.WriteString("\n")
 		}
 		if len(rest) > 0 {
-			if title == "" {
-				title = "Also:\n\n"
-			}
-			b.WriteString(title + lines(rest, named) + "\n")
+			b.WriteString(part.restHeading + "\n\n" + lines(rest, named) + "\n")
 		}
 	}
 	away := m.away()
@@ -287,10 +289,10 @@ func (m *Message) write(detailed, named int) string {
 		b.WriteString("Not seen now, but not confirmed as resolved:\n\n" + lines(away, named) + "\n")
 	}
 	if len(m.Missed) > 0 {
-		b.WriteString(missedHeading + lines(missedLines(m.Missed), named) + "\n")
+		b.WriteString(prefixedLines(missedPrefix, missedLines(m.Missed), named) + "\n")
 	}
 	if len(m.Over) > 0 {
-		b.WriteString(overHeading + lines(overLines(m.Over), named) + "\n")
+		b.WriteString(prefixedLines(overPrefix, overLines(m.Over), named) + "\n")
 	}
 	text := m.answers(b.String())
 	if len(m.runbookTexts) > 0 {
@@ -302,13 +304,24 @@ func (m *Message) write(detailed, named int) string {
 	return text + "\n"
 }
 
-// saysOutcome reports whether the first paragraph of the message already says what follows from a problem.
+// leadingProblem returns the problem whose command the text names: the worst of the first problems that has a command.
+// It is nil if there is none.
+func (m *Message) leadingProblem(among int) (lead *Listed) {
+	for i := range min(among, len(m.Problems)) {
+		if p := &m.Problems[i]; p.Next != "" && (lead == nil || p.Level.Compare(lead.Level) < 0) {
+			lead = p
+		}
+	}
+	return lead
+}
+
+// saysOutcome reports whether the first line of the message already says what follows from a problem.
 func (m *Message) saysOutcome(p *Listed) bool { return m.Clients != "" && p.failure.Text != "" }
 
 // heading returns the first line about a problem.
 func (m *Message) heading(p *Listed) string {
 	if m.saysOutcome(p) && !p.Since.IsZero() {
-		return "A failure has affected " + p.failure.Services + " since " + timeAndAge(m.At, p.Since) + "."
+		return p.failure.Clause + " since " + timeAndAge(m.At, p.Since) + "."
 	}
 	return p.phrase() + p.since(m.At) + "."
 }
@@ -339,12 +352,14 @@ func timeAndAge(now, t time.Time) string {
 }
 
 // lines writes a list, one item a line, and only the first ones of a long list.
-func lines(list []string, most int) string {
+func lines(list []string, most int) string { return prefixedLines("  ", list, most) }
+
+func prefixedLines(prefix string, list []string, most int) string {
 	more := ""
 	if n := len(list) - most; n > 0 {
 		list, more = list[:most], fmt.Sprintf("  … and %d more\n", n)
 	}
-	return "  " + strings.Join(list, "\n  ") + "\n" + more
+	return prefix + strings.Join(list, "\n"+prefix) + "\n" + more
 }
 
 // testMessage returns the message with which somebody tries a receiver.

@@ -12,7 +12,7 @@
 //   - Problems, with their causes and timing: problems*.go; how bad they are: levels.go
 //   - The faults that nodes report: troubles.go
 //   - What the page and `rota status` begin with: summary.go, headline.go
-//   - What notifications and incidents are made from: notifications.go, incidents*.go, firstfailure.go
+//   - What notifications and incidents are made from: notifications*.go, incidents*.go, firstfailure.go
 //   - Past changes of answers: events_changes.go
 //   - The words for the states, and phrases that many texts share: wording.go, enum_generated.go
 package status

@@ -101,7 +101,7 @@ func (v *View) FrozenAnswers() FrozenAnswers {
 // Trouble returns what a frozen node tells the other nodes. They cannot know its answers from their own state.
 func (a FrozenAnswers) Trouble(node string, f *rota.Freeze) rota.Trouble {
 	t := rota.Trouble{Kind: rota.TroubleFrozen, Subject: a.services, Facts: rota.TroubleFacts{Reason: a.text}}
-	t.Cause = "FROZEN: it writes to no DNS, and the answers of its name server do not change, " + f.String() + ";"
+	t.Cause = "FROZEN: it changes no DNS answer, " + f.String() + ";"
 	if a.text != "" {
 		t.Cause += " " + a.text + ";"
 	}
@@ -111,9 +111,12 @@ func (a FrozenAnswers) Trouble(node string, f *rota.Freeze) rota.Trouble {
 
 // frozenElsewhere returns the problem for another node's FrozenAnswers.Trouble. It has the kind and the subject that the
 // problem has on that node, so that an alert keeps its id when the leader changes.
-func frozenElsewhere(t rota.Trouble) Finding {
+func frozenElsewhere(t rota.Trouble, hasNameServer bool) Finding {
 	p := problem.Problem{Kind: problem.KindFrozen, Scope: problem.ScopeAll, Subject: t.Node, Node: t.Node, Next: problem.NextIfFrozenElsewhere}
-	title, effect := t.Node+" is frozen", "it updates no DNS records, and its name server keeps its answers"
+	title, effect := t.Node+" is frozen", "it updates no DNS records"
+	if hasNameServer {
+		effect += ", and its name server keeps its answers"
+	}
 	if dead := t.Facts.Reason; dead != "" {
 		p.Level, p.Services, p.Effect = problem.LevelOutage, strings.Fields(t.Subject), dead
 		title, effect = title+" with a dead address in its answers", dead

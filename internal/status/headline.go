@@ -264,7 +264,7 @@ func (s *Summary) brokenText() string {
 	for _, p := range s.headlineProblems() {
 		switch {
 		case p.Kind == problem.KindDegraded && len(s.HostsDown) > 0:
-			return hostsAre(s.HostsDown, "down")
+			return s.downText()
 		case p.Kind == problem.KindDegraded && s.CrashLoop != nil: // named below
 		case problem.TraitsOf(p.Kind).Title != "":
 			return problem.TraitsOf(p.Kind).Title
@@ -278,6 +278,16 @@ func (s *Summary) brokenText() string {
 		return humanize.Counted(unpublished, "name", "is", "are") + " published nowhere"
 	}
 	return ""
+}
+
+// downText names the sites that are down if they have all failing hosts, and otherwise these hosts.
+func (s *Summary) downText() string {
+	for _, x := range s.Incidents {
+		if len(x.Sites) > 0 && len(x.Hosts) == len(s.HostsDown) {
+			return sitesAre(x.Sites, "down")
+		}
+	}
+	return hostsAre(s.HostsDown, "down")
 }
 
 // hostsAre gives the state of one host, or of a number of hosts.
@@ -384,6 +394,12 @@ func (x *Incident) condensed() Cause {
 	worst := &x.Effects[0]
 	c := AsCause(worst)
 	c.Subject = cmp.Or(humanize.Names(x.Hosts, maxNamed), c.Subject)
+	if len(x.Sites) > 0 {
+		c.Subject = sitesText(x.Sites)
+		if worst.Kind == problem.KindDegraded && !worst.OnStandby && !worst.LastResort {
+			c.Label = "site down"
+		}
+	}
 	c.Text = humanize.JoinSentences(x.Cause, describe(worst))
 	for i := range x.Effects[1:] {
 		other := &x.Effects[i+1]

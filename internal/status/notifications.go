@@ -22,6 +22,8 @@ type Briefing struct {
 	Clients  string `json:"clients,omitempty"`       // what they get
 	AlsoDown string `json:"also_down,omitempty"`     // servers that fail their checks, and that no problem of the message names
 	Failover string `json:"next_failover,omitempty"` // whether it would work
+
+	Urgency Urgency `json:"-"`
 }
 
 // Briefing describes some services, or all if only is nil. told has the problems that the message lists.
@@ -45,6 +47,7 @@ func (v *View) Briefing(only map[string]bool, told []*Finding) Briefing {
 		Clients:  text.Clean(in.clientsBriefing(examined, only, total)),
 		AlsoDown: text.Clean(v.downBriefing(examined, told)),
 		Failover: text.Clean(in.failoverBriefing(examined, only, hasProblem)),
+		Urgency:  in.urgency(examined, only, told),
 	}
 }
 
@@ -263,7 +266,11 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 		names[why] = append(names[why], services...)
 	}
 	lastServers := map[string][]*rota.Endpoint{} // by service
+	isDown := map[string]bool{}
 	addFinding := func(f readiness.Finding, services []string) {
+		if f.Cause == readiness.CheckNeverPasses { // that only repeats the outage
+			services = immutable.Filter(services, func(name string) bool { return !isDown[name] })
+		}
 		if f.Counts() && f.Cause == readiness.StandbyDown {
 			services = immutable.Filter(services, func(name string) bool {
 				last := v.lastWorking(name)
@@ -279,6 +286,9 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 	for i := range min(len(examined), maxJudgedNow) {
 		class := troubleGroup{services: examined[i : i+1]}
 		services := class.names(v.State)
+		for _, name := range services {
+			isDown[name] = examined[i].served.Gets == problem.GetsNothing
+		}
 		add(in.unreliableStandbyText(&examined[i]), services)
 		if v.sources.Judge == nil {
 			continue
@@ -308,7 +318,7 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 	switch {
 	case v.alone && (!in.canMoveEveryName() || in.anyNameWaitsForLeader()):
 		sentences = append(sentences, "Some names do not fail over while "+v.node+" decides alone.")
-	case len(sentences) > 0:
+	case len(sentences) > 0, len(examined) > 0 && examined[0].served.Gets == problem.GetsNothing:
 	case v.failover == nil && !v.alone, report.Unknown > 0:
 		return "It is not known yet whether the next failover would work."
 	case !hasProblem: // beside an open problem, this sentence reads like an all-clear
@@ -382,28 +392,48 @@ func obstacleSentences(obstacles []string, names map[string][]string) (sentences
 	return sentences
 }
 
-// Failure describes an ordinary failover without its outcome, which a Briefing has. It is zero for other problems.
+// Failure describes an ordinary failover or a dead site without the outcome, which a Briefing has. It is zero for other problems.
 type Failure struct {
-	Services string // the name of the service, or the number of services
-	Text     string // what is broken, and what helps
+	Clause string // such as "site ams is down"
+	Text   string // who sees what, and what helps
 }
 
-// failureOf returns the Failure of a finding whose standbys are known to be in the DNS.
+// failureOf returns the Failure of a finding whose clients are known to have left the failing endpoints.
 func (in *situation) failureOf(f *Finding) Failure {
 	g := f.group
-	isFailover := g != nil && f.Kind == problem.KindDegraded && f.Gets == problem.GetsStandby && f.OnStandby
-	needsMoreWords := func(t *serviceTrouble) bool { return t.allStalled || len(t.failing) == 0 || isPlaced(t.Service) }
-	if !isFailover || f.LostSite || f.LastResort || f.StandbyUnread || g.count(needsMoreWords) > 0 {
+	if g == nil || f.Kind != problem.KindDegraded || f.LastResort || f.StandbyUnread {
 		return Failure{}
 	}
 	first := &g.services[0]
+	isFailover := f.Gets == problem.GetsStandby && f.OnStandby
+	needsMoreWords := func(t *serviceTrouble) bool { return t.allStalled || len(t.failing) == 0 || isPlaced(t.Service) }
+	if !isFailover && !f.LostSite || g.count(needsMoreWords) > 0 {
+		return Failure{}
+	}
+	clause := serversAre(serverTexts(first.failing), "down")
 	var p problem.Problem
 	addSights(&p, in.view.sights(first.Name, first.failing))
 	in.addRepeated(&p, first.failing)
+	if f.LostSite {
+		sites := in.deadSites(g)
+		if len(sites) == 0 || in.view.isOnlyUnreachable(first) || !in.view.areWritten(g) {
+			return Failure{}
+		}
+		clause = sitesAre(sites, "down")
+		p.AddText(in.pendingFailbackText(g.services))
+	}
 	p.AddText(in.expiredText(first))
 	p.AddText(in.unmanagedText(&f.Problem))
 	first.advise(in.view, &p)
-	return Failure{Services: g.subject(), Text: text.Clean(humanize.CheckText(p.Text))}
+	return Failure{Clause: text.Clean(clause), Text: text.Clean(humanize.CheckText(p.Text))}
+}
+
+// serversAre gives the state of some servers, and names the first ones.
+func serversAre(servers []string, state string) string {
+	if len(servers) == 1 {
+		return servers[0] + " is " + state
+	}
+	return humanize.Names(servers, maxNamed) + " are " + state
 }
 
 // IsAmong reports whether a receiver wants to know the problem. selected is as KindsOn returns it.

@@ -211,7 +211,9 @@ func (v *View) Findings() []Finding {
 		f.state, f.incident = v.State, func() int { return incidents()[f] }
 		f.failure = func() Failure { return in.failureOf(f) }
 		if f.title == nil {
-			f.title = func() string { return cmp.Or(in.failoverTitle(f.group), f.outageTitle(), f.group.title()) }
+			f.title = func() string {
+				return in.withDeadSites(f, cmp.Or(in.failoverTitle(f.group), f.outageTitle(), f.group.title()))
+			}
 		}
 		switch {
 		case f.Kind == problem.KindNode: // a node may have several at the same time

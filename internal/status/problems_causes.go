@@ -22,6 +22,7 @@ import (
 type Incident struct {
 	Cause   string            // what to repair first; empty: the text of the effect says it
 	Hosts   []string          // whose failures Cause describes
+	Sites   []string          // that are down as a whole, if they have all these hosts and these are several
 	Effects []problem.Problem // at least one, the worst first. Their texts repeat neither Cause nor their Advice
 }
 
@@ -234,6 +235,9 @@ func (in *situation) incident(symptoms []symptom) Incident {
 				writeErrors, p.Text = append(writeErrors, s.writeError), "The old records stay in the DNS."
 			}
 			if len(in.missingNodes(s.Finding)) > 0 {
+				if len(groups) > 0 && !s.Alone { // the incident has another subject, and the votes are a detail
+					p.Text = humanize.JoinSentences("The node "+p.Node+" does not answer.", in.view.oldAnswersText(p.Node, true))
+				}
 				ofNodes = append(ofNodes, p)
 			} else {
 				others = append(others, p)
@@ -252,6 +256,9 @@ func (in *situation) incident(symptoms []symptom) Incident {
 		}
 	}
 	out := Incident{Hosts: hostsOf(seen)}
+	if len(out.Hosts) > 1 {
+		out.Sites = in.deadSites(groups...)
+	}
 	var failing []*rota.Endpoint
 	for i := range seen {
 		failing = append(failing, seen[i].endpoints...)
@@ -269,7 +276,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 	})
 	if len(writeErrors) > 0 { // rota would handle the failed endpoints if it could write
 		first := &out.Effects[0]
-		out.Hosts = nil
+		out.Hosts, out.Sites = nil, nil
 		out.Cause, first.Text = text.Clean(strings.Join(writeErrors, " ")), text.Clean(out.Cause+" "+first.Text)
 	}
 	at := slices.IndexFunc(out.Effects, func(e problem.Problem) bool { return !e.ClientsFail() }) // a publisher stands below the dead addresses that it keeps

@@ -20,7 +20,7 @@ func (in *situation) clusterProblems() []Finding {
 	vantages := in.vantageProblems()
 	if c := in.cluster; c != nil {
 		silent := silentNodes(c)
-		state, _ := nodeState(c, silent, in.now)
+		state, _ := nodeState(c, silent, in.now, in.view.runsNameServer(c.Node))
 		if state != nil {
 			if state.lacksOnlyLeader && in.mayMoveEveryName() { // most likely the other machine only reboots
 				state.patience = new(problem.DoubtPatience)
@@ -33,10 +33,10 @@ func (in *situation) clusterProblems() []Finding {
 			switch {
 			case i >= 0: // a node that does not answer sends no reports either
 				vantages[i].Node, vantages[i].Since = m.Label(), m.SilentSince
-				addSilence(&vantages[i])
+				in.view.addSilence(&vantages[i])
 			case state == nil || c.Leader != "": // else its silence is the reason why there is no leader
 				p := problem.Problem{Kind: problem.KindNode, Subject: m.Label(), Node: m.Label(), Since: m.SilentSince, Next: "rota cluster status"}
-				addSilence(&p)
+				in.view.addSilence(&p)
 				out = append(out, Finding{Problem: p, TroubleKind: rota.TroubleSilent})
 			}
 		}
@@ -49,9 +49,34 @@ func (in *situation) clusterProblems() []Finding {
 }
 
 // addSilence says that the subject is a node that does not answer.
-func addSilence(p *problem.Problem) {
+func (v *View) addSilence(p *problem.Problem) {
 	p.AddCause("It does not answer other nodes.")
-	p.AddEffect("If the node is still running, its name server may answer with outdated addresses.")
+	p.AddEffect(v.oldAnswersText(p.Node, true))
+}
+
+// oldAnswersText warns of the name server of a node that lacks events, or is empty if the node runs none.
+func (v *View) oldAnswersText(node string, isSilent bool) string {
+	switch {
+	case !v.runsNameServer(node):
+		return ""
+	case isSilent:
+		return "If the node is still running, its name server may answer with outdated addresses."
+	}
+	return "Its name server may answer with outdated addresses."
+}
+
+// runsNameServer reports whether a node answers queries. The nodes share their zones through the state. Until the first
+// node has done so, the other nodes are taken to be like this node.
+func (v *View) runsNameServer(node string) bool {
+	zones := v.State.Revision().Zones()
+	if node == v.node || len(zones) == 0 {
+		return v.sources.NameServer != nil
+	}
+	id := "" // of the replicas under a Lease
+	if i := slices.Index(labels(v.members), node); i >= 0 {
+		id = v.members[i].ID
+	}
+	return len(zones.Of(id)) > 0
 }
 
 // addSilent names the nodes that do not answer, if there are any.
@@ -88,7 +113,7 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 		switch shownAs := troublesShownAs[t.Kind]; {
 		case t.Kind == rota.TroubleTwoClusters, slices.Contains(labels(silent), t.Node): // nodeState and clusterProblems tell these
 		case shownAs == problem.KindFrozen:
-			out = append(out, frozenElsewhere(t))
+			out = append(out, frozenElsewhere(t, v.runsNameServer(t.Node)))
 		case shownAs == problem.KindDead:
 			p := deadAtLeader(node, t)
 			// The alerts that this node has sent for these services without a leader are not over.
@@ -104,6 +129,9 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 				setHarm(&p, v.State, t)
 			}
 			p.AddCause(sentence(text))
+			if t.Kind == rota.TroubleStale || t.Kind == rota.TroubleMissingEvents {
+				p.AddEffect(v.oldAnswersText(node, false))
+			}
 			isSymptom := t.Kind == rota.TroubleCannotWrite && v.Publishers.failsEverywhere(t.Subject)
 			f := Finding{Problem: p, TroubleKind: t.Kind, TroubleSubject: t.Subject, OnlyContinues: isSymptom}
 			if t.Kind == rota.TroubleCannotWrite && node == c.Node {
@@ -137,11 +165,14 @@ func firstTrouble(c *ClusterStatus, wanted func(rota.Trouble) bool) (kind rota.T
 
 // nodeState returns the problem if this node's state may be old, or if nothing can be decided. Both often have one cause.
 // noQuorum means that only votes are missing.
-func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Finding, noQuorum bool) {
+func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time, hasNameServer bool) (_ *Finding, noQuorum bool) {
 	p := Finding{Problem: problem.Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}}
 	kind, undecided := firstTrouble(c, rota.Trouble.Undecided)
 	_, twoClusters := firstTrouble(c, func(t rota.Trouble) bool { return t.Kind == rota.TroubleTwoClusters && t.Node == "" })
-	const old = "Its status and its DNS answers may be out of date."
+	old := "Its status may be out of date."
+	if hasNameServer {
+		old = "Its status and its DNS answers may be out of date."
+	}
 	stale := !c.StaleSince.IsZero() && now.Sub(c.StaleSince) > electionTime
 	switch {
 	case c.Removed:
@@ -272,6 +303,10 @@ func (in *situation) freezeProblems() []Finding {
 	if c, n := in.freeze.Cluster, in.freeze.Node; c != nil && n != nil && c.Actor == n.Actor && c.Reason == n.Reason {
 		return out // one command freezes this node first, and then the cluster
 	}
-	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen. It does not update any DNS records. Its name server gives the same answers until somebody ends the freeze.", "")
+	effect := "Only this node is frozen. It does not update any DNS records."
+	if in.freeze.Node != nil && in.view.runsNameServer(in.view.node) {
+		effect += " Its name server gives the same answers until somebody ends the freeze."
+	}
+	add(in.freeze.Node, in.view.node, in.view.node, effect, "")
 	return out
 }

@@ -226,7 +226,7 @@ func (t *serviceTrouble) hasNoneToChoose() bool {
 
 // levelOf returns the level of the service's problem. Only what clients get makes it an outage.
 func (t *serviceTrouble) levelOf(kind problem.Kind) problem.Level {
-	isAsWanted := kind == problem.KindPanic && t.dead == nil && len(t.taken) == len(t.Endpoints) // such as a fallback for a maintenance
+	isAsWanted := kind == problem.KindPanic && t.isAsOrdered()
 	switch {
 	case t.served.Gets.IsOutage() && !isAsWanted && kind != problem.KindWarmup:
 		return problem.LevelOutage
@@ -412,6 +412,9 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 	case t.panicked.who != "":
 		return in.placePanicText(t)
 	case p != nil && p.Up == 0 && t.dead != nil: // the first sentence says why
+		if len(t.deadAddresses()) == len(t.Endpoints) && len(t.Endpoints) > 1 && t.dead.seen { // and it names the whole answer
+			return ""
+		}
 		return sentence(in.answer(t))
 	case len(t.sel.HeldBack()) > 0:
 		return "Because " + heldBackText(t.sel) + ", " + in.answer(t) + "."

@@ -169,7 +169,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 				x.ChangeStatus(func(c *status.ClusterStatus) {
 					c.Members[1].SilentSince = statustest.Start.Add(6 * time.Minute)
 					c.Troubles = []rota.Trouble{
-						{Kind: rota.TroubleSilent, Node: "fra", Cause: "does not answer (since 02:20:00Z): if it still runs, its name server may answer with old addresses"},
+						{Kind: rota.TroubleSilent, Node: "fra", Cause: "does not answer (since 02:20:00Z)"},
 					}
 				})
 			},

@@ -340,7 +340,7 @@ func (r *FailoverReport) awaitedRepair(s *Summary) string {
 	if len(s.HostsDown) == 0 || !slices.ContainsFunc(r.Entries, lacksServer) {
 		return ""
 	}
-	return "Failover: not ready for " + humanize.Count(r.NotReady, "name") + " while " + hostsAre(s.HostsDown, "down")
+	return "Failover: not ready for " + humanize.Count(r.NotReady, "name") + " while " + s.downText()
 }
 
 // WithoutRepeats returns the report without the entries that only repeat the problem behind a failover. If an entry

@@ -220,7 +220,7 @@ func (v *evidence) readCluster(cluster func() ClusterStatus) {
 	if c.Leader != c.Node {
 		v.leader = c.Leader
 	}
-	p, noQuorum := nodeState(&c, nil, v.Now)
+	p, noQuorum := nodeState(&c, nil, v.Now, false)
 	if p == nil || !p.StopsVerdicts() {
 		return
 	}

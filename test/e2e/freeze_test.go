@@ -65,7 +65,7 @@ func TestFreeze(t *testing.T) {
 	if out := lonely.rota("status"); !strings.Contains(out, "\nonly this node: FROZEN by ") {
 		t.Errorf("it does not say so:\n%s", out)
 	}
-	if out, _ := c.leader().try("cluster", "verify"); !strings.Contains(out, "FROZEN: it writes to no DNS") {
+	if out, _ := c.leader().try("cluster", "verify"); !strings.Contains(out, "FROZEN: it changes no DNS answer") {
 		t.Errorf("nobody else is told:\n%s", out)
 	}
 	c.byNode[lonely].hold()

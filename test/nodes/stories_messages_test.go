@@ -43,7 +43,7 @@ func TestWordsOfStories(t *testing.T) {
 		},
 		{
 			story:  "one/api-fails-briefly+main-dies",
-			says:   []string{"A failure has affected ", "The last working server of "},
+			says:   []string{" is down since ", "The last working server of "},
 			untrue: "to the standby since",
 		},
 		{

@@ -16,7 +16,7 @@ func WriteFreeze(b *strings.Builder, f *status.FreezeView) {
 		fmt.Fprintf(b, "%s\n  answers do not change automatically, even if a check fails, until you run `rota thaw`\n", emphasize(f.Cluster))
 	}
 	if f.Node != nil {
-		fmt.Fprintf(b, "only this node: %s\n  it does not update the DNS, and the answers of its name server do not change until you run `rota thaw` on this node\n", emphasize(f.Node))
+		fmt.Fprintf(b, "only this node: %s\n  it changes no DNS answer until you run `rota thaw` on this node\n", emphasize(f.Node))
 	}
 }
 

@@ -110,7 +110,11 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 	if c := o.Cluster; c != nil {
 		leader := cmp.Or(c.Leader, "NONE")
 		fmt.Fprintf(b, "node %s, leader %s, term %d, event %d\n", c.Node, leader, c.Term, c.Applied)
-		WriteWarnings(b, withoutLackOfLeader(*c, o.Problems.Items))
+		warnings := withoutLackOfLeader(*c, o.Problems.Items)
+		if o.Terminal { // the causes above have the troubles
+			warnings.Trouble, warnings.Others = nil, nil
+		}
+		WriteWarnings(b, warnings)
 	}
 	votes, inSync := "voices heard", string(status.ZoneInStep) // scripts look for these words
 	if o.Terminal {

@@ -11,6 +11,15 @@ import (
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
+func TestTerminalDoesNotRepeatTroubles(t *testing.T) {
+	c := &status.ClusterStatus{}
+	c.Trouble, c.Others, c.Advice = []string{"the clock is wrong"}, []string{"web1 does not answer"}, []string{"use three nodes"}
+	g := Glance{Digest: &status.Digest{}, Verbose: true, node: Overview{Terminal: true, Cluster: c}}
+	var b strings.Builder
+	g.Write(&b, Hints{}, t0)
+	statustest.Mentions(t, b.String(), "!TROUBLE", "ADVICE: use three nodes")
+}
+
 func TestOverviewDuringAReboot(t *testing.T) {
 	alone := problem.Problem{Kind: "undecided", Subject: "web2", Alone: true, Level: problem.LevelWarning}
 	protects := alone

@@ -242,7 +242,7 @@ func (o *otherNodes) trouble(members []cluster.Member, own []rota.Trouble) []rot
 		case m.Self, x.saysRemoved: // this node reports the reason as its own trouble
 		case !x.silentSince.IsZero():
 			if time.Since(x.silentSince) > silentAfter {
-				text := fmt.Sprintf("does not answer (since %s): if it still runs, its name server may answer with old addresses", clockTime(x.silentSince))
+				text := fmt.Sprintf("does not answer (since %s)", clockTime(x.silentSince))
 				out = append(out, rota.Trouble{Kind: rota.TroubleSilent, Node: m.Label(), Cause: text})
 			}
 		default:
@@ -259,11 +259,11 @@ func (o *otherNodes) trouble(members []cluster.Member, own []rota.Trouble) []rot
 	return out
 }
 
-// staleTrouble says that a node does not get new events and may give old answers.
+// staleTrouble says that a node does not get new events.
 func staleTrouble(node string, since time.Time) rota.Trouble {
 	return rota.Trouble{
 		Kind: rota.TroubleStale, Node: node,
-		Cause:  fmt.Sprintf("has received no new events since %s, so its name server may answer with old addresses", clockTime(since)),
+		Cause:  fmt.Sprintf("has received no new events since %s", clockTime(since)),
 		Advice: "check its network to the leader, and its disk",
 	}
 }
@@ -379,7 +379,7 @@ func (o *otherNodes) missingEvents(than cluster.Status, members []cluster.Member
 	}
 	for _, m := range members {
 		if x := o.get(m.ID); !m.Self && x.silentSince.IsZero() && x.earlierEvent > than.Applied {
-			t := rota.Troublef(rota.TroubleMissingEvents, "this node lacks events that %s has, so its name server may answer with old addresses", m.Label())
+			t := rota.Troublef(rota.TroubleMissingEvents, "this node lacks events that %s has", m.Label())
 			if than.Unwritten {
 				t.Cause += ": its event log cannot be written"
 			} else {
