@@ -55,8 +55,7 @@ func newClusterCommand(ui *console, g *globals) *cobra.Command {
 func newClusterStatusCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "status", Short: "Show the nodes of the cluster and the leader", Args: cobra.NoArgs,
-		Long: "Show the nodes and the leader. Only the leader knows when each node was last in contact (CONTACT), " +
-			"and how many events each node lags behind (TRAILING).\n\n" +
+		Long: "Show the nodes, when each last answered the leader (CONTACT), and how many events it lags behind (TRAILING).\n\n" +
 			"The exit code is 5 if there is no leader.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
@@ -97,6 +96,8 @@ func memberTable(members []cluster.Member) *view.Table {
 			contact = "self"
 		case m.LastContact >= 0:
 			contact = view.DurationText(max(m.LastContact, 1))
+		case !m.SilentSince.IsZero():
+			contact = "silent"
 		}
 		if m.LastContact >= 0 {
 			trailing = fmt.Sprint(m.Trailing)

@@ -99,6 +99,11 @@ type Options struct {
 	// DefinitionSchemas is config.DefinitionSchemas. Nil: the OpenAPI document allows any object.
 	DefinitionSchemas func(prefix string) map[string]any
 
+	// AskLeader updates the copy of the leader's facts for a request, and waits for at most a second. nil: there is no copy.
+	AskLeader func(context.Context)
+	// LeaderFacts is status.Sources.Leader.
+	LeaderFacts func(*state.State) *status.LeaderFacts
+
 	// Traffic asks the nodes for their counted answers; nil: none counts.
 	Traffic AskNodes
 
@@ -246,8 +251,8 @@ func newServer(o Options) (*Server, error) {
 	if o.LocalRecords == nil {
 		o.LocalRecords = func() []explain.Record { return nil }
 	}
-	if o.VantageStats == nil {
-		o.VantageStats = func() []cluster.VantageStats { return nil }
+	if o.AskLeader == nil {
+		o.AskLeader = func(context.Context) {}
 	}
 	o.Incidents = cmp.Or(o.Incidents, new(incident.Journal))
 	o.MetricsPath = cmp.Or(o.MetricsPath, "/metrics")
@@ -258,7 +263,8 @@ func newServer(o Options) (*Server, error) {
 	s := &Server{Auth: gate, o: o, log: o.Log, mux: http.NewServeMux(), access: map[string]auth.Access{}, uploads: map[string]bool{}, pages: map[string]bool{}, limited: map[string]bool{}}
 	s.Reader = newReader(o)
 	s.Writer = &Writer{
-		source: o.Source, log: o.Log, appendEvent: o.Append, now: o.Now, view: s.Reader.View, cluster: o.Cluster,
+		source: o.Source, log: o.Log, appendEvent: o.Append, now: o.Now, cluster: o.Cluster,
+		view: s.Reader.OwnView, viewForReply: s.Reader.viewWithLeader,
 		appendHere: o.AppendHere, decidesHere: o.DecidesHere, freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
 		readsFile: o.ReadsConfig, skipped: o.Skipped,
 	}
@@ -269,7 +275,7 @@ func newServer(o Options) (*Server, error) {
 	s.Diagnostics = &Diagnostics{
 		askNodes: o.Traffic, counting: make(chan struct{}, maxCounting),
 		writeReplay: o.Replay, replaying: make(chan struct{}, 1),
-		view: s.Reader.View, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, askParent: o.ParentDS, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,
+		view: s.Reader.OwnView, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, askParent: o.ParentDS, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,
 		planning: make(chan struct{}, 1), asking: make(chan struct{}, 1), probing: make(chan struct{}, maxProbingNow), telling: make(chan struct{}, 1),
 	}
 	s.Forecaster = &Forecaster{reader: s.Reader, order: s.Writer.requestedOrder, simulate: o.WhatIf, running: make(chan struct{}, 1)}

@@ -148,7 +148,7 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e state.Event
 		standing := slices.DeleteFunc(standingOverrides(after.State, after.Now, ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
 		standing = append(standing, configuredOverrides(after.State, ids)...)
 		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.State, v.Now, e), Standing: standing}
-		out.describeServices(v, after, ids)
+		out.describeServices(s.viewForReply(ctx, v), s.viewForReply(ctx, after), ids)
 		out.Consequences, out.Aliases = consequences, aliases
 		if action != rota.ActionForceUp {
 			out.StillAnswered = stillServing(after.State, ids)
@@ -350,7 +350,12 @@ func (r *OverrideReply) describeServices(before, after *status.View, ids []rota.
 	r.Answers = servicesOf(after, ids)
 	v := before.WithState(after.State)
 	for i := range r.Answers {
-		r.DNS = append(r.DNS, v.Delivery(v.State.Service(rota.Name(r.Answers[i].Service+"."))))
+		svc := v.State.Service(rota.Name(r.Answers[i].Service + "."))
+		delivery := v.Delivery(svc)
+		if before.HasCopy() { // the copy is from after the order, so only an unchanged answer is free of that race
+			delivery.Written = delivery.Written && before.Delivery(svc).Written
+		}
+		r.DNS = append(r.DNS, delivery)
 	}
 }
 
@@ -510,7 +515,7 @@ func (s *Writer) lift(ctx context.Context, v *status.View, e state.Event, ids []
 		return nil, appendProblem(err)
 	}
 	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.State, after.Now, ids, "")}
-	out.describeServices(v, after, ids)
+	out.describeServices(s.viewForReply(ctx, v), s.viewForReply(ctx, after), ids)
 	out.Aliases = aliasNames(after.State, ids)
 	out.Standing = append(out.Standing, configuredOverrides(after.State, ids)...)
 	out.Consequences = consequences

@@ -28,6 +28,9 @@ func (s *Reader) Proof(context.Context, *noInput) (*status.Proof, error) {
 	}
 	v := s.View()
 	out := s.o.Proof()
+	if facts := s.CopiedFacts(); facts != nil {
+		out.Disagreements = facts.Proof.Disagreements
+	}
 	out.Index, out.At = v.State.Index(), v.State.At()
 	return &out, nil
 }

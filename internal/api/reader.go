@@ -19,10 +19,11 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Reader answers requests from what this node has in memory. It changes nothing, and asks no other machine.
+// Reader answers requests from what this node has in memory. It changes nothing. Only AskLeader asks another machine.
 type Reader struct {
 	o       Options
 	sources status.Sources
+	own     status.Sources              // without the copy of the leader's facts
 	clients atomic.Pointer[clients.Map] // the last one that explained a client
 }
 
@@ -31,16 +32,39 @@ func newReader(o Options) *Reader {
 	s.sources = status.Sources{
 		Node: o.Node, Now: o.Now, State: o.LocalState, Records: s.Records, Reports: o.Reports, Cluster: o.Cluster,
 		Publishers: o.Publishers, NameServer: o.NameServer, Proof: o.Proof, Agreement: o.Agreement, Probes: o.Probes, Cuts: o.Cuts,
-		FirstFailure: o.FirstFailure,
-		LastSeen:     o.LastSeen, Removal: o.Removal, Unstable: o.Unstable, Failover: o.Failover, Judge: o.Judge,
+		FirstFailure: o.FirstFailure, VantageStats: o.VantageStats,
+		LastSeen: o.LastSeen, Removal: o.Removal, Unstable: o.Unstable, Failover: o.Failover, Judge: o.Judge,
 		Frozen: o.Frozen, Answered: o.Answered, OrdersHere: o.AppendHere != nil,
 		SiteCountries: o.SiteCountries, OldTTLs: o.OldTTLs, Repeating: o.Repeating, Crashing: o.Crashing, CutOff: o.CutOff,
 	}
+	s.own = s.sources
+	s.sources.Leader = o.LeaderFacts
 	return s
 }
 
-// View returns what this node knows now.
+// View returns what this node shows now. After AskLeader, that includes the leader's facts.
 func (s *Reader) View() *status.View { return s.sources.View() }
+
+// OwnView returns what this node knows by itself. Whatever decides, records or notifies uses this view.
+func (s *Reader) OwnView() *status.View { return s.own.View() }
+
+// AskLeader is Options.AskLeader. The server calls it before each request that only reads.
+func (s *Reader) AskLeader(ctx context.Context) { s.o.AskLeader(ctx) }
+
+// viewWithLeader returns a view with the leader's facts of this moment. It returns own if this node gets no copy.
+func (s *Reader) viewWithLeader(ctx context.Context, own *status.View) *status.View {
+	if own.State.IsLocal() { // the reply to an order with --here must not wait for a leader
+		return own
+	}
+	s.AskLeader(ctx)
+	if s.CopiedFacts() == nil {
+		return own
+	}
+	return s.View().WithState(own.State)
+}
+
+// CopiedFacts returns the leader's facts that View would use, or nil.
+func (s *Reader) CopiedFacts() *status.LeaderFacts { return s.sources.CopiedFacts(s.sources.State()) }
 
 // Service returns one service with its endpoints.
 func (s *Reader) Service(ctx context.Context, in *NameInput) (*status.ServiceDetail, error) {
@@ -61,7 +85,7 @@ func (s *Reader) Voters() *status.VantageList { return new(s.View().Vantages(nil
 // Vantages returns who votes.
 func (s *Reader) Vantages(context.Context, *noInput) (*status.VantageList, error) {
 	v := s.View()
-	out := v.Vantages(s.o.VantageStats())
+	out := v.Vantages(v.VantageStats())
 	v.CountOpinions(out.Items)
 	return &out, nil
 }
@@ -114,6 +138,9 @@ func (s *Reader) Cluster(context.Context, *noInput) (*status.ClusterStatus, erro
 		return nil, statusError(http.StatusNotFound, "this node is in no cluster")
 	}
 	out := s.o.Cluster()
+	if facts := s.CopiedFacts(); facts != nil {
+		out.Members = facts.WithContacts(out.Members)
+	}
 	return &out, nil
 }
 

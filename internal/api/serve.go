@@ -81,6 +81,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if !here && s.o.ToLeader != nil && s.needsLeader(pattern) && s.o.ToLeader(w, r, takesHere(pattern)) {
 		return
 	}
+	if s.showsStatus(pattern) {
+		s.Reader.AskLeader(r.Context())
+	}
 	if s.o.Cluster != nil && s.access[pattern] > auth.AccessPublic {
 		if since := s.o.Cluster().StaleSince; !since.IsZero() {
 			h.Set(staleHeader, since.UTC().Format(http.TimeFormat))
@@ -98,6 +101,14 @@ func (s *Server) accessTo(pattern string, r *http.Request) auth.Access {
 		return auth.AccessKnown
 	}
 	return s.access[pattern]
+}
+
+// showsStatus reports whether the answer of a route may need the leader's facts. Metrics stay those of this node, and
+// the routes for viewers ask the DNS themselves.
+func (s *Server) showsStatus(pattern string) bool {
+	path, isGet := strings.CutPrefix(pattern, "GET ")
+	needsOnlyState := path == "/api/v1/events" || strings.HasPrefix(path, DefinitionsPath)
+	return isGet && s.access[pattern] == auth.AccessRead && !needsOnlyState
 }
 
 // staleHeader says since when the state of an answer may be older than the cluster's.

@@ -93,6 +93,7 @@ func (s *Forecaster) WhatIf(ctx context.Context, in WhatIfRequest) (*Forecast, e
 	if s.simulate == nil {
 		return nil, statusError(http.StatusNotFound, "this node simulates nothing")
 	}
+	s.reader.AskLeader(ctx)
 	out, err := s.simulate(ctx, q)
 	switch {
 	case err == nil || errors.As(err, new(interface{ GetStatus() int })):

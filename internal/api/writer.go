@@ -28,13 +28,15 @@ type Writer struct {
 	appendHere  func(context.Context, state.Event) (state.Event, *LocalOrder, error)
 	decidesHere func() bool
 	now         func() time.Time
-	view        func() *status.View
 	cluster     func() status.ClusterStatus
 	freezeNode  func(f rota.Freeze, here bool) error
 	thawNode    func(actor string) error
 	reloadFile  func(context.Context) error
 	readsFile   func() bool
 	skipped     func() []string
+
+	view         func() *status.View                              // for decisions, which never depend on a copy of the leader's facts
+	viewForReply func(context.Context, *status.View) *status.View // adds that copy to a view
 }
 
 // takesOrders returns an error if another cluster with the same id writes to the DNS: orders here would change nothing.

@@ -26,7 +26,7 @@ type ClusterMember struct {
 	Self    bool   `json:"self" doc:"It is the node that answers."`
 	Leader  bool   `json:"leader"`
 
-	LastContact time.Duration `json:"last_contact_ns" doc:"Since it answered the leader; -1: not known here, or never. Only the leader knows it of others."`
+	LastContact time.Duration `json:"last_contact_ns" doc:"Since it answered the leader; -1: never, or the leader has not told this node."`
 	SilentSince time.Time     `json:"silent_since,omitzero" doc:"While it does not answer the node that is asked: since when."`
 	Trailing    uint64        `json:"trailing" doc:"Entries of the log that it does not hold yet. Means nothing while last_contact_ns is -1."`
 }

@@ -79,6 +79,8 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		JudgeHost:    n.judgeHost,
 		VantageStats: n.vantageStats,
 		Publishers:   n.publisherStatus,
+		AskLeader:    n.factsCopier.Ask,
+		LeaderFacts:  n.factsCopier.Facts,
 		Plan: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, publisher string) ([]api.Plan, error) {
 			return own.publishing.plan(ctx, publisher)
 		}),

@@ -5,7 +5,7 @@
 //
 //   - Start and stop, which state counts, and the lists of a node's parts: node.go, parts.go
 //   - Where events come from: mode.go, raftlog.go
-//   - What the leader runs, and when it hands over to a node that can write more: leader*.go
+//   - What the leader runs, what it tells the others, and when it hands over to a node that can write more: leader*.go
 //   - Election by a Lease in Kubernetes: lease*.go
 //   - Deciding alone, commands with --here, and two nodes that update another DNS: withoutleader*.go
 //   - The configuration in use, which package configfile keeps: config_reload.go

@@ -78,11 +78,11 @@ func (n *Node) watchLeaderTrouble(ctx context.Context) error {
 		var found []rota.Trouble
 		began := time.Now()
 		if n.Leads() {
-			found = n.api.Reader.View().LeaderTroubles()
+			found = n.ownView().LeaderTroubles()
 		}
 		n.leaderTrouble.Store(&found)
 		if n.freeze.current() != nil {
-			n.frozenAnswers.Store(new(n.api.Reader.View().FrozenAnswers()))
+			n.frozenAnswers.Store(new(n.ownView().FrozenAnswers()))
 		} else {
 			n.frozenAnswers.Store(nil)
 		}

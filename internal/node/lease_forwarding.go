@@ -35,6 +35,7 @@ const (
 
 	standbyIncidentsPath = "/standby/incidents" // POST an incident.Request
 	standbyFailoverPath  = "/standby/readiness" // POST a failoverRequest
+	standbyFactsPath     = "/standby/facts"     // POST a leaderfacts.Request
 
 	callerHeader = "Rota-Caller" // the auth.Caller of a request to the API, as JSON
 )
@@ -93,6 +94,7 @@ func (own *ownLog) standbyHandler() http.Handler {
 		return n.incidents.Serve(q, n.mode.Now())
 	}))
 	mux.Handle("POST "+standbyFailoverPath, handleJSON(n.failover.answer))
+	mux.Handle("POST "+standbyFactsPath, handleJSON(n.factsServer.Answer))
 	mux.Handle("POST "+standbyStoredPath, handleJSON(func(ctx context.Context, _ struct{}) (uint64, error) {
 		index := own.raft.State().Index()
 		return index, own.storage.awaitStored(ctx, index)

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/leaderfacts"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/notify"
@@ -47,6 +48,8 @@ type leaderAccess interface {
 	incidents(context.Context, incident.Request) (incident.Reply, error)
 	// failoverReport is failoverKeeper.answer.
 	failoverReport(context.Context, failoverRequest) (failoverReply, error)
+	// facts is leaderfacts.Server.Answer.
+	facts(context.Context, leaderfacts.Request) (leaderfacts.Reply, error)
 	// passOn is api.Options.ToLeader.
 	passOn(http.ResponseWriter, *http.Request) bool
 }

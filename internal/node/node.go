@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/damaged"
 	"github.com/rota-dns/rota/internal/node/dnswatch"
 	"github.com/rota-dns/rota/internal/node/environment"
+	"github.com/rota-dns/rota/internal/node/leaderfacts"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/recorder"
@@ -64,6 +65,8 @@ type Node struct {
 	history         *recorder.Keeper
 	incidents       *incidentKeeper
 	failover        *failoverKeeper
+	factsServer     *leaderfacts.Server
+	factsCopier     *leaderfacts.Copier
 	oldTTLs         *oldTTLs
 	machines        *machines
 	notifier        *notifications

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/dnswatch"
 	"github.com/rota-dns/rota/internal/node/foundservices"
+	"github.com/rota-dns/rota/internal/node/leaderfacts"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/recorder"
 	"github.com/rota-dns/rota/internal/node/selfcheck"
@@ -19,7 +20,6 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/statsd"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -42,6 +42,7 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 	parts.Add("damaged files", n.damaged.Run).Troubles(n.damaged.Troubles)
 	parts.Add("zone keys", n.keepKeys).Troubles(n.keyTroubles).Metrics(n.keyMetrics)
 	parts.Add("freeze", n.freeze.watchFile).Metrics(n.freeze.metrics)
+	parts.Add("facts of the leader", n.factsCopier.Run)
 	parts.Add("api", n.api.Run).Troubles(n.apiTroubles).Metrics(n.apiMetrics)
 	parts.Add("acme", n.acme.run).Troubles(n.acme.troubles).Metrics(n.acme.metrics)
 	parts.Add("metrics", n.collector.Run)
@@ -166,20 +167,22 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 		Log: log, Name: n.name, Dir: n.dir, Events: events, Leads: n.Leads, DecisionsChanged: changed, GiveWay: busy.giveWay,
 		Committed: n.states.committed, Frozen: n.states.answeredIfFrozen, AloneSince: n.local.aloneSince,
 		Reports: n.knownReports, RouteLimits: n.routeLimits, OldTTLs: n.oldTTLs.current, Writes: n.mode.writesAfter,
-		View: func() *status.View { return n.api.Reader.View() },
+		View: n.ownView,
 	})
 	n.incidents = &incidentKeeper{
 		log: log, path: filepath.Join(n.dir, incidentsFile), states: &n.states, leads: n.Leads, leader: n.mode.leader,
-		surge: busy, view: func() *status.View { return n.api.Reader.View() },
+		surge: busy, view: n.ownView,
 	}
 	n.machines = &machines{current: current, list: n.environment.Addresses, lookup: n.environment.Lookup}
 	n.failover = &failoverKeeper{
 		name: n.name, states: &n.states, facts: n.failoverFacts, leads: n.Leads, leader: n.mode.leader, surge: busy,
 		started: n.clock.Now(), evidenceChanges: n.prober.EvidenceChanges,
 	}
+	n.factsServer = &leaderfacts.Server{View: n.ownView, Records: events.Records}
+	n.factsCopier = leaderfacts.NewCopier(leaderfacts.Options{Log: log, Events: events, Leads: n.Leads, Call: n.askForFacts})
 	n.notifier = &notifications{
 		log: log, name: n.name, file: openToldFile(log, n.dir, current), mode: n.mode, states: &n.states, current: current, leadingTerm: &n.leadingTerm, shared: isReplica,
-		status: func() *status.View { return n.api.Reader.View() }, cluster: n.clusterStatus, local: n.local,
+		status: n.ownView, cluster: n.clusterStatus, local: n.local,
 		line: n.newOwnLine(events.Now), incidents: &n.incidents.Journal,
 	}
 	n.notifier.Notifier = notify.New(n.notifier.view, log.With("component", "notify"))

@@ -199,6 +199,7 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("POST "+membership.TrafficPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.serveTraffic)))
 	mux.HandleFunc("POST "+membership.IncidentsPath, own.members.MembersOnly(membership.NodeHandler(2*incident.MaxBytes, n.incidents.serve)))
 	mux.HandleFunc("POST "+membership.FailoverPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.failover.serve)))
+	mux.HandleFunc("POST "+membership.FactsPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.serveFacts)))
 	mux.HandleFunc("POST "+parentPath, own.members.MembersOnly(membership.NodeHandler(zonekeys.MaxRequest, n.serveParent)))
 	mux.HandleFunc("POST "+zonekeys.Path, serveKeys(own.members, n.keys))
 	own.members.Serve(mux, n.apiCertificate)

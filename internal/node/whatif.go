@@ -23,9 +23,12 @@ func (n *Node) whatIf(ctx context.Context, q api.Question) (*api.Forecast, error
 		return nil, fmt.Errorf("%w here: only the holder of the Lease simulates. Open its page, or run `rota explain --if` in any replica", api.ErrNoLeader)
 	}
 	p := forecast.Present{
-		Now: n.mode.Now(), Config: n.current.config(), Leads: n.Leads(), Frozen: n.freeze.current() != nil && q.State.Frozen() == nil,
+		Now: n.mode.Now(), Config: n.current.config(), HasLeaderFacts: n.Leads(), Frozen: n.freeze.current() != nil && q.State.Frozen() == nil,
 		Members: own.members.List(), Reports: n.knownReports(), Publishers: n.current.publisherStatus(),
 		OldTTLs: n.oldTTLs.current(), Failures: n.prober.RecentFailures(),
+	}
+	if facts := n.api.Reader.CopiedFacts(); facts != nil {
+		p.HasLeaderFacts, p.Reports, p.Publishers = true, facts.Reports, facts.Publishers
 	}
 	for _, e := range pastWrites(own.storage, own.raft) {
 		p.Writes = append(p.Writes, publish.PastWrite{At: e.At, Published: *e.Published})

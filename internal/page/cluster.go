@@ -268,12 +268,10 @@ func (p *cluster) addNodes(c *status.ClusterStatus) {
 		switch {
 		case m.Self:
 			row.Look = lookUp.as("this node")
-		case m.LastContact < 0 && c.Leading:
-			row.Look = lookFailing.as("silent")
-		case m.LastContact < 0:
-			row.Look = lookUnknown.as("ask the leader")
 		case m.LastContact > 10*time.Second:
 			row.Look = lookFailing.as("silent for " + span(m.LastContact))
+		case !m.SilentSince.IsZero(), m.LastContact < 0 && c.Leading:
+			row.Look = lookFailing.as("silent")
 		}
 		p.Nodes = append(p.Nodes, row)
 	}

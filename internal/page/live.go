@@ -11,7 +11,10 @@ import (
 
 // live tells a browser when there is something new to show. It sends no data of its own: the browser loads the page again.
 func (s *Site) live(w http.ResponseWriter, r *http.Request) {
-	s.api.Streams.Follow(w, r, s.changed.get)
+	s.api.Streams.Follow(w, r, func(r *http.Request) string {
+		s.api.Reader.AskLeader(r.Context()) // the stream outlasts the copy for its request
+		return s.changed.get(r)
+	})
 }
 
 // heartbeat sends the message of live once, for a browser whose stream is refused or buffered. It has a path of its own,

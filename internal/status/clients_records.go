@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -274,7 +273,7 @@ func (v *View) outlets(svc *rota.Service) []outlet {
 // failsToWrite reports whether this node runs a publisher that cannot write the zone of a service. Then the DNS may lack
 // even the committed records.
 func (v *View) failsToWrite(svc *rota.Service, publisher string) bool {
-	z := cmp.Or(v.Publishers.zoneOf(publisher, svc), v.Publishers.failedSearch(publisher))
+	z := v.Publishers.zoneOrSearch(publisher, svc)
 	return v.ReadsDNS(publisher) && z != nil && z.State == ZoneFailing
 }
 
@@ -291,7 +290,7 @@ func (v *View) ownOutlet(svc *rota.Service) outlet {
 }
 
 func (v *View) publisherOutlet(svc *rota.Service, publisher string) outlet {
-	o := outlet{publisher: publisher, zone: cmp.Or(v.Publishers.zoneOf(publisher, svc), v.Publishers.failedSearch(publisher))}
+	o := outlet{publisher: publisher, zone: v.Publishers.zoneOrSearch(publisher, svc)}
 	if !v.ReadsDNS(publisher) || o.zone == nil {
 		return o
 	}
@@ -372,7 +371,7 @@ func (o *outlet) gives(m *selection.Candidate, downSince func() time.Time) bool 
 
 // A text says that clients get an answer only if this node knows that every DNS of the service has that answer.
 // Otherwise the text says what rota wants in the DNS. For example, the leader has chosen the standby, but BIND refuses
-// its key. The leader has read the old records, and a follower has read nothing, so both say "rota wants".
+// its key. The last reading has the old records, so the text says "rota wants".
 
 // isWritten reports whether this node knows that every DNS of a service has the answer that rota wants there.
 func (v *View) isWritten(svc *rota.Service) bool {

@@ -4,7 +4,7 @@
 //
 // # Files
 //
-//   - The view of one moment: view.go; on a node that decides alone: withoutleader.go
+//   - The view of one moment: view.go; with the leader's facts: leaderfacts.go; on a node that decides alone: withoutleader.go
 //   - The parts of an installation: services*.go, endpoints.go, checks.go, vantages.go, publishers*.go
 //   - What clients get: clients*.go, freeze.go, maxrecords.go, balancing.go, places.go, explain.go
 //   - Failovers: failover.go, failback*.go, crashloop.go; whether the next one would work: readiness.go

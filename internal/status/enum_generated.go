@@ -77,7 +77,7 @@ func (VantageState) Enum() (values, meanings []string) {
 		"`abstaining` means that it reports, but does not trust its own probes.",
 		"`stale` means that its last report is too old to count.",
 		"`silent` means that no report was received.",
-		"`unknown` means that its reports go to the leader, and this node is not the leader.",
+		"`unknown` means that its reports go to the leader, and this node has no answer from the leader.",
 	}
 	return values, meanings
 }

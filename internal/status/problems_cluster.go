@@ -9,7 +9,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -227,7 +226,7 @@ func (in *situation) vantageProblems() []problem.Problem {
 	if vs.Voting < 0 || len(vs.Items) == 0 {
 		return nil // only the leader knows
 	}
-	led := in.ledSince()
+	led := in.view.ledSince()
 	var out []problem.Problem
 	var names []string
 	for _, x := range vs.Items {
@@ -272,16 +271,6 @@ func (in *situation) vantageProblems() []problem.Problem {
 func votesText(vs *VantageList, conjunction string) string {
 	return fmt.Sprintf("rota receives %d of %s, %s needs %d to declare an endpoint up or down",
 		vs.Voting, humanize.Count(vs.Voices, "vote"), conjunction, vs.Need)
-}
-
-// ledSince returns when the present leader began to lead, as far as history reaches back.
-func (in *situation) ledSince() time.Time {
-	for _, r := range slices.Backward(in.history()) {
-		if r.Event.Kind == state.EventLead {
-			return r.Event.At
-		}
-	}
-	return time.Time{}
 }
 
 // freezeProblems returns the freezes of the cluster and of this node.

@@ -216,6 +216,11 @@ func (pubs publishers) failedSearch(publisher string) *PublishedZone {
 	return nil
 }
 
+// zoneOrSearch is zoneOf, or else failedSearch.
+func (pubs publishers) zoneOrSearch(publisher string, svc *rota.Service) *PublishedZone {
+	return cmp.Or(pubs.zoneOf(publisher, svc), pubs.failedSearch(publisher))
+}
+
 // withoutZone returns the obstacle of a publisher that has not found the zone of a service.
 func (pubs publishers) withoutZone(publisher string) (state ZoneState, why string) {
 	for _, z := range pubs.zonesOf(publisher) {

@@ -211,9 +211,15 @@ const (
 	maxSubjectBytes  = 200
 )
 
+// leaderTroubleKinds has the kinds that LeaderTroubles returns.
+var leaderTroubleKinds = []rota.TroubleKind{
+	rota.TroubleNoQuorum, rota.TroubleTiedVotes, rota.TroubleOverwritten, rota.TroubleDead,
+	rota.TroubleLeaderCannotWrite, rota.TroubleLeaderLacksPublisher,
+}
+
 // LeaderTroubles returns what only the leader can know and the other nodes must not deny: that too few vantages vote,
 // that votes are tied, that another DNS keeps a dead address or has another writer, and that a publisher cannot write.
-// They are for ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
+// They are for ClusterHealth.Others of those nodes, whose alerts and metrics must not depend on LeaderFacts. It is cheap while nothing is wrong.
 func (v *View) LeaderTroubles() []rota.Trouble {
 	if !v.HasAllReports {
 		return nil

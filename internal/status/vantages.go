@@ -30,7 +30,7 @@ const (
 	// VantageSilent means that no report was received.
 	VantageSilent VantageState = "silent"
 
-	// VantageUnknown means that its reports go to the leader, and this node is not the leader.
+	// VantageUnknown means that its reports go to the leader, and this node has no answer from the leader.
 	VantageUnknown VantageState = "unknown"
 )
 
@@ -57,9 +57,9 @@ type VantageView struct {
 	Outlier  bool `json:"outlier" doc:"It contradicts the others so often that it is more likely wrong than they are."`
 
 	From        string            `json:"from,omitempty" doc:"Where its last report came from."`
-	Offset      time.Duration     `json:"clock_offset_ns,omitempty" doc:"How far its clock is behind this node's, with the way here."`
+	Offset      time.Duration     `json:"clock_offset_ns,omitempty" doc:"How far its clock is behind the leader's, with the way there."`
 	Bytes       int               `json:"last_bytes,omitempty" doc:"Of its last report."`
-	Taken       uint64            `json:"taken,omitempty" doc:"Reports that were taken since this node started."`
+	Taken       uint64            `json:"taken,omitempty" doc:"Reports that were taken since the leader started."`
 	Refused     map[string]uint64 `json:"refused,omitempty" doc:"Reports that were refused, by kind."`
 	LastRefusal string            `json:"last_refusal,omitempty" doc:"Why its newest report was refused; absent: it was taken."`
 	Twice       time.Time         `json:"twice,omitzero" doc:"When two processes were last heard to report under its name."`
@@ -154,7 +154,7 @@ func (v *evidence) reportOf(vantage string) *rota.Report {
 
 // kind returns whether a vantage is a node of the cluster or an agent.
 func (v *evidence) kind(vantage string) string {
-	if vantage == v.node || slices.ContainsFunc(v.State.Members().Nodes(), func(n state.Node) bool { return n.Name == vantage }) {
+	if vantage == v.node || vantage == v.leader || slices.ContainsFunc(v.State.Members().Nodes(), func(n state.Node) bool { return n.Name == vantage }) {
 		return "node"
 	}
 	return "agent"

@@ -29,8 +29,8 @@ type evidence struct {
 	dissent  *dissent                           // nil: not needed yet
 
 	aloneFor      []string // as in ClusterHealth
-	HasAllReports bool     // this node receives the reports of all vantages
-	leader        string   // the node that does, if it is another one; empty: there is no leader
+	HasAllReports bool     // this node leads, or has a copy of the leader's facts
+	leader        string   // the node that leads, if it is another one; empty: there is no leader
 	Removed       bool     // this node was removed from the cluster
 	undecided     string   // why no new verdict reaches this node, after "because"; empty: they do
 	alone         bool     // this node decides alone, so the former votes of others do not count
@@ -53,6 +53,12 @@ type Sources struct {
 	Records func() []explain.Record // the remembered events, oldest first
 	Reports func() []*rota.Report   // on the leader, the newest report of each vantage; else only this node's own
 	Cluster func() ClusterStatus
+
+	// Leader returns a recent copy of the leader's facts that fits a state, or nil. It then replaces what this node knows
+	// of the reports, the publishers and their name servers. Leave it nil for a view on which an action depends.
+	Leader func(*state.State) *LeaderFacts
+
+	VantageStats func() []cluster.VantageStats // counters of the vantages that have reported to this node
 
 	Publishers   func() []PublisherStatus // sorted by name
 	NameServer   func() NameServer
@@ -87,6 +93,7 @@ type Sources struct {
 type View struct {
 	evidence
 	sources    *Sources
+	copied     *LeaderFacts // nil: the view has only what this node knows itself
 	Publishers publishers
 
 	proof      func() *Proof // nil: this node does not query the name servers
@@ -107,7 +114,12 @@ type View struct {
 
 // View returns the view of this moment.
 func (s *Sources) View() *View {
-	v := &View{evidence: evidence{State: s.State(), Now: s.Now(), node: s.Node}, sources: s}
+	st := s.State()
+	copied := s.CopiedFacts(st)
+	if copied != nil {
+		s = s.with(copied)
+	}
+	v := &View{evidence: evidence{State: st, Now: s.Now(), node: s.Node}, sources: s, copied: copied}
 	if v.unstable = func() map[rota.TargetID]int { return nil }; s.Unstable != nil {
 		v.unstable = sync.OnceValue(s.Unstable)
 	}
@@ -138,6 +150,7 @@ func (s *Sources) View() *View {
 		v.failover = s.Failover()
 	}
 	v.readCluster(s.Cluster)
+	v.HasAllReports = v.HasAllReports || copied != nil
 	if s.Frozen != nil && s.Answered != nil {
 		v.nodeFreeze, v.answered = s.Frozen(), s.Answered()
 	}
@@ -182,6 +195,17 @@ func (v *View) history() []explain.Record {
 
 // Records returns the remembered events, oldest first.
 func (v *View) Records() []explain.Record { return v.history() }
+
+// HasCopy reports whether the view has a copy of the leader's facts.
+func (v *View) HasCopy() bool { return v.copied != nil }
+
+// VantageStats returns the counters of the vantages that have reported to the leader.
+func (v *View) VantageStats() []cluster.VantageStats {
+	if v.sources.VantageStats == nil {
+		return nil
+	}
+	return v.sources.VantageStats()
+}
 
 // Node returns the name of this node.
 func (v *View) Node() string { return v.node }
@@ -247,7 +271,7 @@ func (v *evidence) unknownReason() string {
 // hearsFrom reports whether this node receives the reports of a vantage.
 func (v *evidence) hearsFrom(vantage string) bool { return v.HasAllReports || vantage == v.node }
 
-// votes returns the vote of each vantage on a target. If this node does not lead, it has only its own report, and
+// votes returns the vote of each vantage on a target. Without the leader's reports, this node has only its own, and
 // returns the other votes as they were at the time of the verdict.
 func (v *evidence) votes(id rota.TargetID) []rota.Vote {
 	out := leader.NewBallot(v.State, v.reports, v.Now).Votes(id)
@@ -313,7 +337,7 @@ type Proof struct {
 	Index         uint64                 `json:"index"`
 	At            time.Time              `json:"at"`
 	Zones         []witness.ProofZone    `json:"zones" nullable:"false"`
-	Disagreements []witness.Disagreement `json:"disagreements" nullable:"false" doc:"Publishers of one service whose DNS do not hold the same; only who leads knows."`
+	Disagreements []witness.Disagreement `json:"disagreements" nullable:"false" doc:"Publishers of one service whose DNS do not hold the same; empty while the node has no answer from a leader."`
 }
 
 // FreezeView says what is frozen.

@@ -90,7 +90,7 @@ func (v *View) writesAlone(publisher string) bool {
 	return slices.ContainsFunc(v.Publishers, func(p PublisherStatus) bool { return p.Alone && p.Publisher == publisher })
 }
 
-// ReadsDNS reports whether this node runs a publisher, and so knows its records.
+// ReadsDNS reports whether this node knows the records of a publisher: it runs the publisher, or has the leader's facts.
 func (v *View) ReadsDNS(publisher string) bool { return v.HasAllReports || v.writesAlone(publisher) }
 
 // lagsBehindCopy reports whether a publisher is known to have the committed records, and not those that this node has chosen.

@@ -132,7 +132,8 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 	default:
 		fmt.Fprintf(b, "vantages: %d of %d %s, %d needed\n", vs.Voting, vs.Voices, votes, vs.Need)
 	}
-	if c := o.Cluster; c != nil && !c.Leading && len(o.Publishers.Items) > 0 {
+	lacksLeaderFacts := o.Vantages.Voting < 0
+	if c := o.Cluster; c != nil && lacksLeaderFacts && len(o.Publishers.Items) > 0 {
 		if len(c.YieldsTo) > 0 {
 			fmt.Fprintf(b, "publishers: this cluster does not update the DNS, because another cluster does\n")
 		} else if slices.ContainsFunc(o.Publishers.Items, func(p status.PublisherStatus) bool { return p.Alone }) {

@@ -22,7 +22,6 @@ import (
 type Present struct {
 	Now        time.Time
 	Config     *config.Config
-	Leads      bool // only then it has the reports of others, and has read the DNS of publishers
 	Frozen     bool // this node alone
 	Members    []cluster.Member
 	Reports    []*rota.Report
@@ -30,6 +29,8 @@ type Present struct {
 	Writes     []publish.PastWrite // of all leaders, the oldest first
 	OldTTLs    readiness.OldTTLs
 	Failures   probe.RecentFailures
+
+	HasLeaderFacts bool // Reports and Publishers are those of the leader
 
 	Edit Edit // for a question about a reload
 }
@@ -73,7 +74,7 @@ func (s *simulation) noteAssumed(p Present, silent []string) {
 	if len(silent) > 0 {
 		s.note("Not heard now, so taken to be down: %s.", humanize.Names(silent, 5))
 	}
-	if !p.Leads && (len(p.Publishers) > 0 || len(p.Config.Agents) > 0) {
+	if !p.HasLeaderFacts && (len(p.Publishers) > 0 || len(p.Config.Agents) > 0) {
 		s.note("This node takes publishers to be in sync, and agents to report. Only the leader knows that.")
 	}
 	if p.Frozen {
@@ -108,7 +109,7 @@ func (p Present) addresses() map[string][]netip.Addr {
 	return out
 }
 
-// silent returns the nodes that do not answer, and on the leader also the other vantages whose report does not count.
+// silent returns the nodes that do not answer, and with the leader's facts also the other vantages whose report does not count.
 func (p Present) silent(st *state.State) (names []string) {
 	for _, m := range p.Members {
 		if !m.SilentSince.IsZero() {
@@ -120,7 +121,7 @@ func (p Present) silent(st *state.State) (names []string) {
 		counts := func(r *rota.Report) bool {
 			return r.Vantage == v.Name && p.Now.Sub(r.At) <= cmp.Or(spec.Quorum.MaxAge, rota.DefaultMaxAge)
 		}
-		if p.Leads && v.Name != p.Config.Node.Name && !slices.ContainsFunc(p.Reports, counts) {
+		if p.HasLeaderFacts && v.Name != p.Config.Node.Name && !slices.ContainsFunc(p.Reports, counts) {
 			names = append(names, v.Name)
 		}
 	}
@@ -130,7 +131,7 @@ func (p Present) silent(st *state.State) (names []string) {
 
 // zones returns what the leader knows of the DNS of a publisher.
 func (p Present) zones(publisher string) []status.PublishedZone {
-	if i := slices.IndexFunc(p.Publishers, func(x status.PublisherStatus) bool { return x.Publisher == publisher }); i >= 0 && p.Leads {
+	if i := slices.IndexFunc(p.Publishers, func(x status.PublisherStatus) bool { return x.Publisher == publisher }); i >= 0 && p.HasLeaderFacts {
 		return p.Publishers[i].Zones
 	}
 	return nil

@@ -47,6 +47,7 @@ const (
 	StatePath     = "/v1/state"     // GET the leader's state, if its index is above the parameter after
 	IncidentsPath = "/v1/incidents" // POST an incident.Request to the leader
 	FailoverPath  = "/v1/readiness" // POST to the leader, for its report on the next failovers
+	FactsPath     = "/v1/facts"     // POST a leaderfacts.Request to the leader
 	StallPath     = "/v1/stall"     // POST by the leader: a cluster.LeaderStall
 
 	SelfReportPath = "/v1/say"      // POST a state.EndpointReport to the leader: the report of an endpoint about itself
