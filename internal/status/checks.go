@@ -182,7 +182,7 @@ func askedAt(e *rota.Endpoint, id rota.TargetID) string {
 }
 
 // LatestVotes returns the newest votes for the status of a verdict. The verdict itself keeps the reasons from the
-// beginning of a failure, because a new reason is no event. A follower has only its own report, so it returns the
+// beginning of a failure, because a new reason is no event. A node with only its own report returns the
 // votes of the verdict until its own probes find another reason.
 func (v *evidence) LatestVotes(d rota.Verdict) []rota.Vote {
 	agrees := func(vote rota.Vote) bool { return vote.Status == d.Status && vote.Reason != "" }

@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 )
 
 const (
@@ -57,7 +58,9 @@ func statementsOf(m *nodetest.Node) (s statements) {
 	service := services.Items[0]
 	s.Clients, s.Served, s.Obstacle = service.Clients, service.Served, service.Obstacle
 	s.Headline, s.Publishers = digest.Headline, publishers.Items
-	_, s.Nagios, _ = nagios.All(services.Items, m.Problems())
+	problems := m.Problems()
+	isTroubleOfNode := func(p problem.Problem) bool { return p.Kind == problem.KindNode } // each node lists its own under the service
+	_, s.Nagios, _ = nagios.All(services.Items, slices.DeleteFunc(slices.Clone(problems), isTroubleOfNode))
 	for _, e := range endpoints.Items {
 		switch e.InDNS {
 		case status.InDNSYes:
@@ -66,7 +69,7 @@ func statementsOf(m *nodetest.Node) (s statements) {
 			s.Unknown = append(s.Unknown, e.Endpoint.String())
 		}
 	}
-	for _, p := range m.Problems() {
+	for _, p := range problems {
 		s.Problems = append(s.Problems, fmt.Sprint(p.Level, " ", p.Kind, " ", p.Subject))
 	}
 	for _, v := range vantages.Items {
