@@ -147,7 +147,7 @@ func TestStatementsAboutClientsAgreeWithTheDNS(t *testing.T) {
 	}{
 		"own name server": {rota.Embedded, 1, (*nodetest.Cluster).AwaitLeader, false, no, no},
 		"working DNS":     {"bind", 1, (*nodetest.Cluster).AwaitLeader, false, no, no},
-		"follower":        {"bind", 3, (*nodetest.Cluster).AwaitFollower, false, unknown, unknown},
+		"follower":        {"bind", 3, (*nodetest.Cluster).AwaitFollower, false, no, no},
 		"slow DNS": {"bind", 1, func(c *nodetest.Cluster) *nodetest.Node {
 			bind := c.Servers["bind"]
 			writeSlowly := func(ctx context.Context, _ *nodetest.Node, b provider.Batch) (int, error) {
@@ -164,7 +164,7 @@ func TestStatementsAboutClientsAgreeWithTheDNS(t *testing.T) {
 		"follower of a leader that is refused": {"bind", 3, func(c *nodetest.Cluster) *nodetest.Node {
 			refuse(c)
 			return c.AwaitFollower()
-		}, true, unknown, unknown},
+		}, true, yes, yes},
 		"frozen node": {rota.Embedded, 3, func(c *nodetest.Cluster) *nodetest.Node {
 			m := c.AwaitFollower()
 			freeze(m)

@@ -125,18 +125,19 @@ func TestHeadlineOfAFollower(t *testing.T) {
 		}
 		expect := func(want string) {
 			t.Helper()
-			if got := w.headlineOf(follower); !strings.HasPrefix(got, want) {
-				t.Errorf("got %q, want %q", got, want)
+			got, ofLeader := w.headlineOf(follower), w.headlineOf(w.Leader())
+			if got != ofLeader || !strings.Contains(got, want) {
+				t.Errorf("got %q, want the leader's %q, with %q", got, ofLeader, want)
 			}
 		}
-		expect("All servers pass their checks. ")
+		expect(" work")
 		w.setWebServers(false, w.standby)
 		time.Sleep(time.Minute)
-		expect("Every name has a working server; " + w.standby + " is down")
+		expect(w.standby + " is down")
 		w.setWebServers(true, w.standby)
 		time.Sleep(5 * time.Minute)
 		w.background.Go(func() { failPrimary(w, 6*time.Minute) })
 		time.Sleep(5 * time.Minute)
-		expect("DNS updates fail. Only the leader can know what clients get.")
+		expect("DNS updates fail")
 	})
 }

@@ -43,6 +43,7 @@ func TestStatusBeginsWithFreezes(t *testing.T) {
 func TestStatusOfClusterThatWritesNothing(t *testing.T) {
 	o := Overview{Cluster: &status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "sto", Leader: "fra"}, ClusterHealth: status.ClusterHealth{YieldsTo: []string{"ams at 192.0.2.1:3648"}}}}
 	o.Publishers.Items = []status.PublisherStatus{{Publisher: "bind"}}
+	o.Vantages.Voting = -1 // the leader has not answered
 	var b strings.Builder
 	o.Write(&b, Hints{}, t0)
 	if !strings.Contains(b.String(), "publishers: this cluster does not update the DNS") || strings.Contains(b.String(), "fra writes") {
