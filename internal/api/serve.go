@@ -107,8 +107,8 @@ func (s *Server) accessTo(pattern string, r *http.Request) auth.Access {
 // the routes for viewers ask the DNS themselves.
 func (s *Server) showsStatus(pattern string) bool {
 	path, isGet := strings.CutPrefix(pattern, "GET ")
-	needsOnlyState := path == "/api/v1/events" || strings.HasPrefix(path, DefinitionsPath)
-	return isGet && s.access[pattern] == auth.AccessRead && !needsOnlyState
+	needsNoFacts := path == "/api/v1/events" || path == "/api/v1/answers" || strings.HasPrefix(path, DefinitionsPath)
+	return isGet && s.access[pattern] == auth.AccessRead && !needsNoFacts
 }
 
 // staleHeader says since when the state of an answer may be older than the cluster's.
