@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/eventtext"
@@ -114,6 +115,9 @@ func (f failback) retry(v *status.View) failback {
 	if v.State == f.view.State {
 		f.names = nil // The same services are refused, and the others have had their order.
 		return f
+	}
+	if feature.FailbackHasRequestTime.In(v.State.Format()) {
+		f.event.Requested = cmp.Or(f.event.Requested, f.event.At)
 	}
 	var services []rota.Name
 	for _, r := range f.refused {

@@ -35,6 +35,13 @@ type entry struct {
 	NotesCut bool          `json:"notes_cut,omitempty"`
 	Rows     rows          `json:"rows,omitempty"` // fewer than Count: an older release recorded it, or there was no room
 
+	IsOfSites bool `json:"of_sites,omitempty"` // Title names sites that have failed as a whole
+	// HasOwnTimes is false if a01eecf3 or an earlier release has opened the entry. People may have quoted its report, so
+	// each of its names keeps the times of the whole incident.
+	HasOwnTimes bool `json:"own_times,omitempty"`
+	// SeenAlone is when a node last saw failed endpoints of this incident while it decided alone.
+	SeenAlone time.Time `json:"seen_alone,omitzero"`
+
 	// Dropped says that the journal may lack other incidents that ended up to this time. It is a part of an entry, so
 	// that it reaches the file and the other nodes.
 	Dropped time.Time `json:"dropped,omitzero"`
@@ -145,7 +152,7 @@ func (e *entry) isSame(o *entry) bool {
 func (e *entry) merge(o *entry) {
 	e.changed()
 	if o.Size > e.Size {
-		e.Title, e.Cause, e.Size = o.Title, o.Cause, o.Size
+		e.Title, e.Cause, e.Size, e.IsOfSites = o.Title, o.Cause, o.Size, o.IsOfSites
 	}
 	e.Level, e.Sites, e.NotesCut = e.Level.Worse(o.Level), firstNames(e.Sites, o.Sites), e.NotesCut || o.NotesCut
 	e.Dropped = later(e.Dropped, o.Dropped)

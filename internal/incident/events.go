@@ -21,6 +21,9 @@ func (e *entry) readEvents(records []explain.Record) {
 	}
 	for i := len(records) - 1; i >= 0 && records[i].Event.Index > e.read; i-- {
 		x := &records[i].Event
+		if !x.Requested.IsZero() && records[i].Refused == "" {
+			e.notePlannedFailback(x)
+		}
 		switch at := stamp(cmp.Or(x.Given, x.At)); {
 		case records[i].Refused != "", at.Before(e.began().Add(-ordersBefore)), !until.IsZero() && at.After(until):
 		case x.Lead != nil && at.After(e.began().Add(-settling)) && x.Lead.Term > firstTerm:

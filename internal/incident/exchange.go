@@ -86,7 +86,7 @@ func (j *Journal) Add(more Entries, now time.Time) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	own := j.entries // those of one journal are different incidents
-	for _, o := range all {
+	for _, o := range slices.DeleteFunc(all, j.isOverruled) {
 		i := slices.IndexFunc(own, o.hasSameID)
 		if i < 0 {
 			i = slices.IndexFunc(own, o.isSame)
@@ -99,6 +99,14 @@ func (j *Journal) Add(more Entries, now time.Time) error {
 	}
 	j.trim(now)
 	return nil
+}
+
+// isOverruled reports whether another node has recorded an entry while it was cut off from this leader. That node may have
+// lost its whole network, and this journal has what the majority saw in that time. After a time without any leader, a
+// node needs a moment to notice the new leader.
+func (j *Journal) isOverruled(o *entry) bool {
+	wasLeading := j.leads && !j.since.IsZero()
+	return wasLeading && o.SeenAlone.Sub(j.since) > passingFor
 }
 
 // Serve answers Follow on the leader.
@@ -147,6 +155,7 @@ func (j *Journal) Follow(ask func(Request) (Reply, error), now time.Time) error 
 		}
 	}
 	j.started, j.since, j.waiting = earlier(j.started, now), time.Time{}, nil
+	j.leads, j.releases, j.previous = false, nil, pastLook{}
 	j.trim(now)
 	return nil
 }

@@ -14,8 +14,11 @@ func (j *Journal) IDOf(name rota.Name, from, until time.Time) (id string) {
 	var latest time.Time
 	for _, e := range j.entries {
 		isOfPeriod := e.ofEndpoints() && e.hits(name.Short(), from.Add(-time.Second), until.Add(time.Second)) // with its ends
-		if isOfPeriod && e.last().Down.After(latest) {
-			id, latest = e.ID, e.last().Down
+		if !isOfPeriod {
+			continue
+		}
+		if down := e.rowOf(name.Short()).Episode.Down; down.After(latest) {
+			id, latest = e.ID, down
 		}
 	}
 	return id

@@ -15,7 +15,7 @@ func TestSimilarImpactsAreOneRange(t *testing.T) {
 		{Service: "shop", Impact: ImpactFailover, Affected: 6 * time.Second},
 	}}
 	var got []string
-	for _, g := range x.ImpactGroups() {
+	for _, g := range groupImpacts(x.Impacts) {
 		got = append(got, g.line())
 	}
 	want := []string{"Outage for 1h: db", "Outage for 9s: mail", "Failover after 6s to 9s: api, shop, www"}

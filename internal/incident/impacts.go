@@ -56,7 +56,10 @@ func (e *entry) impacts(names []string, now time.Time) (out []ServiceImpact) {
 			s.Clients, s.Unrecorded = p.clientsText(t, len(r.failed) > 0), p.Unexamined
 			known[r.result] = s
 		}
-		s.Service, s.Failed = name, r.failed
+		s.Service = name
+		if !r.isPlanned() {
+			s.Failed = r.failed
+		}
 		out = append(out, s)
 	}
 	slices.SortStableFunc(out, worstFirst)
@@ -106,10 +109,10 @@ func (x *Incident) Shown() ServiceImpact {
 
 // ImpactGroup is the services for which an incident had the same result.
 type ImpactGroup struct {
-	Text     string // empty: the group has all services of the incident
-	Services []string
-	Unlisted int  // further services
-	AtLeast  bool // there may be even more
+	Text     string   `json:"text"` // empty: the group has all services of the incident
+	Services []string `json:"services" nullable:"false" doc:"Only a request with an id gets more than 40."`
+	Unlisted int      `json:"unlisted,omitempty" doc:"The number of further services."`
+	AtLeast  bool     `json:"-"` // there may be even more
 }
 
 // AllServices returns the services of the incident as one group, the worst first.
@@ -124,20 +127,26 @@ func (x *Incident) AllServices() ImpactGroup {
 
 // ServiceGroups lists each service once: with its result, or else as a number in the last group.
 func (x *Incident) ServiceGroups() []ImpactGroup {
-	groups := x.ImpactGroups()
-	if groups == nil {
+	if x.Groups == nil {
 		return []ImpactGroup{x.AllServices()}
 	}
-	if others := x.ServiceCount - len(x.Impacts); others > 0 {
-		groups = append(groups, ImpactGroup{Text: "Further names", Unlisted: others, AtLeast: x.AtLeast})
+	others := x.ServiceCount
+	for _, g := range x.Groups {
+		others -= len(g.Services) + g.Unlisted
 	}
-	return groups
+	if others > 0 || x.AtLeast {
+		return append(slices.Clip(x.Groups), ImpactGroup{Text: "Further names", Unlisted: others, AtLeast: x.AtLeast})
+	}
+	return x.Groups
 }
 
 // FirstServices returns at most so many names, and words for the others.
 func (g ImpactGroup) FirstServices(most int) (names []string, more string) {
 	names = g.Services[:min(len(g.Services), most)]
 	others := len(g.Services) - len(names) + g.Unlisted
+	if others <= 0 && g.AtLeast && len(names) == 0 {
+		return nil, "an unknown number"
+	}
 	if others <= 0 {
 		return names, ""
 	}
@@ -157,23 +166,40 @@ func (g ImpactGroup) ServicesText(most int) string {
 	return strings.TrimSpace(strings.Join(names, ", ") + " " + more)
 }
 
-// ImpactGroups returns the results for the services, the worst first. It is empty if there is only one service.
-func (x *Incident) ImpactGroups() (out []ImpactGroup) {
-	if len(x.Impacts) < 2 {
+// setImpacts gives a report the impacts on all its services. The names of a large incident would make a list of incidents
+// too long, so only a request with an id gets them all. The groups are counted before that cut.
+func (x *Incident) setImpacts(all []ServiceImpact, q Query) {
+	x.Impacts, x.Groups = all, groupImpacts(all)
+	if q.ID != "" {
+		return
+	}
+	x.Impacts = all[:min(len(all), maxImpacts)]
+	for i := range x.Groups {
+		g := &x.Groups[i]
+		g.Unlisted = max(0, len(g.Services)-maxImpacts)
+		g.Services = g.Services[:len(g.Services)-g.Unlisted]
+	}
+}
+
+// groupImpacts returns the results for the services, the worst first. It is empty if there is only one service.
+func groupImpacts(all []ServiceImpact) (out []ImpactGroup) {
+	if len(all) < 2 {
 		return nil
 	}
-	var longest []ServiceImpact // of each group; Impacts has the longest first
-	for _, s := range x.Impacts {
+	var longest []ServiceImpact // of each group; all has the longest first
+	var shortest []time.Duration
+	for _, s := range all {
 		i := slices.IndexFunc(longest, s.isLike)
 		if i < 0 {
 			i = len(out)
-			out, longest = append(out, ImpactGroup{}), append(longest, s)
+			out, longest, shortest = append(out, ImpactGroup{}), append(longest, s), append(shortest, 0)
 		}
-		out[i].Text = longest[i].brief(s.Affected)
+		shortest[i] = s.Affected
 		out[i].Services = append(out[i].Services, s.Service)
 	}
-	for _, g := range out {
-		slices.Sort(g.Services)
+	for i := range out {
+		out[i].Text = longest[i].brief(shortest[i])
+		slices.Sort(out[i].Services)
 	}
 	return out
 }

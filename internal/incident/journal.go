@@ -27,6 +27,8 @@ type Journal struct {
 	knowsSince time.Time            // like since, but to begin to lead is no break
 	started    time.Time            // of the first call of Observe or Follow
 	waiting    map[string]time.Time // when the present faults without a verdict were first seen
+	releases   []release            // oldest first
+	previous   pastLook
 }
 
 // Edition returns a text that changes with the content.

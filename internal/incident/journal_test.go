@@ -428,7 +428,7 @@ func loseSite(t *testing.T, services int, policy rota.Policy) (_ *night, repair 
 
 func TestLostSiteIsOneIncident(t *testing.T) {
 	n, repair := loseSite(t, 2000, rota.Policy{})
-	n.want(1, "Site ams failed", "Further names: 1960 more", "at least 60s")
+	n.want(1, "Site ams failed", "and 1960 more", "at least 60s")
 	if size, examined := len(n.journal.Entries()[0]), len(slices.Concat(n.Sources.View().FaultsByCause(nil)...)); size > 100_000 || examined > 250 {
 		t.Errorf("%d bytes, and %d services are examined", size, examined)
 	}
@@ -444,7 +444,7 @@ func TestLostSiteIsOneIncident(t *testing.T) {
 	n.want(1, "Duration: 100s\n")
 
 	n, _ = loseSite(t, 800, rota.Policy{Failback: rota.FailbackManual}) // each of these is like no other
-	n.want(1, "Further names: at least ")
+	n.want(1, "Further names: ")
 }
 
 // At a first start all services wait for verdicts, and the state changes many times.

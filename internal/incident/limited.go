@@ -17,19 +17,23 @@ func (e *entry) reportWithin(names []string, q Query, now time.Time) Incident {
 	worst := impacts[0]
 	x := e.privateEntry(e.rowOf(worst.Service)).report(Query{}, now)
 	x.Impact, x.Clients, x.Affected = worst.Impact, worst.Clients, worst.Affected
-	x.Impacts, x.Services, x.ServiceCount = q.shown(impacts), firstNames(names, nil), len(names)
+	x.Services, x.ServiceCount = firstNames(names, nil), len(names)
+	x.setImpacts(impacts, q)
 	if q.Service != "" {
 		x.ServiceImpact = &worst
 	} else {
 		x.AtLeast = e.AtLeast || len(e.names()) < e.Count
 	}
+	var about rows
 	for _, name := range names {
 		r := e.rowOf(name)
+		about = append(about, r)
 		x.Began = earlier(x.Began, r.Began)
 		if r.isOpen() || !x.Ended.IsZero() && r.Episode.Ended.After(x.Ended) {
 			x.Ended = r.Episode.Ended
 		}
 	}
+	x.callPlanned(about)
 	x.Duration = shownLength(x.Began, cmp.Or(x.Ended, now))
 	return x
 }

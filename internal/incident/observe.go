@@ -45,6 +45,7 @@ func (j *Journal) Observe(v *status.View) {
 		e.readEvents(records)
 		e.changed()
 	}
+	j.endLook(v)
 	j.trim(v.Now)
 }
 
@@ -72,7 +73,8 @@ type moment struct {
 	*Journal
 	view   *status.View
 	waited map[string]time.Time // Journal.waiting of the moment before
-	byKey  map[string]*entry
+	recent []*entry             // that a fault can still join
+	byKey  map[string]*entry    // the recent entry in which a member was seen last
 	faults map[*entry]status.Faults
 	open   int
 
@@ -82,11 +84,17 @@ type moment struct {
 func newMoment(j *Journal, v *status.View) *moment {
 	m := &moment{Journal: j, view: v, waited: j.waiting, byKey: map[string]*entry{}, faults: map[*entry]status.Faults{}}
 	j.waiting = map[string]time.Time{}
+	lastSeen := map[string]time.Time{}
 	for _, e := range j.entries {
+		if !e.takesFaultsAt(v.Now) {
+			continue
+		}
 		m.open += rota.OneIf(e.isOpen())
+		m.recent = append(m.recent, e)
 		for _, x := range e.Members {
-			if e.takesFaultsAt(v.Now) && (x.Gone.IsZero() || v.Now.Sub(x.Gone) < returnsWithin) {
-				m.byKey[x.Key] = e
+			seen := cmp.Or(x.Gone, v.Now)
+			if v.Now.Sub(seen) < returnsWithin && !seen.Before(lastSeen[x.Key]) {
+				m.byKey[x.Key], lastSeen[x.Key] = e, seen
 			}
 		}
 	}
@@ -100,6 +108,7 @@ func (m *moment) assign(faults status.Faults) {
 	}
 	faults, silences := m.withoutSilences(faults)
 	for _, f := range faults {
+		m.excuseTimeUnderOrder(f)
 		if !f.IsEndpoint() || f.Since.IsZero() {
 			m.waiting[f.Key] = cmp.Or(m.waited[f.Key], m.view.Now)
 			f.Since = later(stamp(m.started), cmp.Or(f.Since, m.waiting[f.Key])) // after a start, a node counts as out of date since its last event
@@ -142,11 +151,7 @@ func (m *moment) withoutSilences(all status.Faults) (faults, silences status.Fau
 func (m *moment) entryFor(faults status.Faults) *entry {
 	var known []*entry
 	for _, f := range faults {
-		e := m.byKey[f.Key]
-		if e == nil {
-			e = m.entryWithRow(f)
-		}
-		if e != nil && !slices.Contains(known, e) {
+		if e := m.entryOf(f); e != nil && !slices.Contains(known, e) {
 			known = append(known, e)
 		}
 	}
@@ -163,27 +168,38 @@ func (m *moment) entryFor(faults status.Faults) *entry {
 	}
 	first := newEpisode(m.view, faults, time.Time{})
 	e := &entry{ID: digest([]byte(m.view.Now.String()), []byte(faults[0].Key))[:idLength], Episodes: []episode{first}}
+	e.HasOwnTimes = true
 	m.entries, m.open = append(m.entries, e), m.open+1
 	return e
 }
 
 // counts reports whether a fault has lasted long enough for an incident.
 func (m *moment) counts(f *status.Fault) bool {
-	if f.IsEndpoint() || f.IsFailedShift() { // clients may have noticed it
+	switch {
+	case f.IsEndpoint() && f.Out:
+		return f.Patience == 0 || m.view.Now.Sub(f.Since) >= f.Patience
+	case f.IsEndpoint() || f.IsFailedShift(): // clients may have noticed it
 		return true
 	}
 	return m.view.Now.Sub(f.Since) >= f.Patience && m.view.Now.Sub(m.waiting[f.Key]) >= passingFor
 }
 
-// entryWithRow returns the entry in which the endpoint of a fault has failed lately, or nil. The members of an entry
-// are only the faults that were examined, and the other services may recover later.
-func (m *moment) entryWithRow(f *status.Fault) *entry {
-	for _, e := range m.entries {
-		if r := e.Rows.with(f.Endpoint); r != nil && e.takesFaultsAt(m.view.Now) && r.Episode.takesFaultsAt(m.view.Now) {
+// entryOf returns the entry that has a fault, or else the entry in which the same endpoint or check has failed lately,
+// or nil. The members of an entry are only the faults that were examined, so the rows count too.
+func (m *moment) entryOf(f *status.Fault) *entry {
+	var latest *entry
+	var ended time.Time
+	for _, e := range m.recent {
+		r := e.Rows.with(f.Endpoint)
+		switch {
+		case r == nil || !r.Episode.takesFaultsAt(m.view.Now):
+		case r.isOpen() && e.isOpen():
 			return e
+		case r.Episode.Ended.After(ended):
+			latest, ended = e, r.Episode.Ended
 		}
 	}
-	return nil
+	return cmp.Or(m.byKey[f.Key], latest)
 }
 
 // join makes one entry of those that prove to have one cause.
@@ -196,6 +212,7 @@ func (m *moment) join(all []*entry) *entry {
 		first.merge(e)
 		m.faults[first] = append(m.faults[first], m.faults[e]...)
 		m.entries = slices.DeleteFunc(m.entries, func(x *entry) bool { return x == e })
+		m.recent = slices.DeleteFunc(m.recent, func(x *entry) bool { return x == e })
 		for key, x := range m.byKey {
 			if x == e {
 				m.byKey[key] = first
@@ -222,7 +239,7 @@ func (e *entry) describe(faults status.Faults) {
 	title, cause := faults.Describe()
 	p.Cause, p.Size = cause, size
 	if size > e.Size || e.Title == "" {
-		e.Title, e.Cause, e.Size = title, cause, size
+		e.Title, e.Cause, e.Size, e.IsOfSites = title, cause, size, faults.AreOfFailedSites()
 	}
 }
 
@@ -241,6 +258,9 @@ func (m *moment) update(e *entry, faults status.Faults) {
 	m.updateMembers(e, faults, returned)
 	m.observeEpisode(p, faults, e.Services, e.previousEnd(), e.seen)
 	e.Sites, e.seen = firstNames(e.Sites, faults.LostSites()), m.view.Now
+	if slices.ContainsFunc(faults.Endpoints(), (*status.Fault).IsSeenAlone) {
+		e.SeenAlone = stamp(m.view.Now)
+	}
 	e.describe(faults)
 	e.noteProblem(faults)
 }

@@ -49,12 +49,15 @@ type Incident struct {
 	ServiceImpact *ServiceImpact  `json:"service_impact,omitempty" doc:"The impact on the service that the request names."`
 	Impacts       []ServiceImpact `json:"impacts,omitempty" doc:"The impact on each service, the worst first. Only a request with an id gets more than 40."`
 
+	Groups  []ImpactGroup `json:"groups,omitempty" doc:"The services with similar impacts, the worst first. Absent: there is only one service."`
+	Planned bool          `json:"planned,omitempty" doc:"It is a planned failback, and no server has failed."`
+
 	Sites        []string `json:"sites,omitempty" doc:"Sites that at least one of the services has lost."`
 	Services     []string `json:"services" nullable:"false" doc:"The first 20."`
 	ServiceCount int      `json:"service_count"`
 	AtLeast      bool     `json:"at_least,omitempty" doc:"There may be more services than service_count."`
 
-	Began     time.Time     `json:"began" doc:"The first failed probe; if that is not known, when rota found the problem."`
+	Began     time.Time     `json:"began" doc:"The first failed probe; if that is not known, when rota found the problem. If the request names a service, all times are those of that service."`
 	Ended     time.Time     `json:"ended,omitzero" doc:"Absent: it lasts."`
 	EndUnseen bool          `json:"end_unseen,omitempty" doc:"It may have ended earlier, during a restart or a change of leader."`
 	Duration  time.Duration `json:"duration_ns" doc:"Until its end, or until now."`
@@ -100,22 +103,11 @@ type Query struct {
 	Allows func(rota.Name) bool // the reader may learn nothing about other services
 }
 
-// shown returns the impacts that a report has. Those of a large incident would make a list of incidents too long.
-func (q Query) shown(all []ServiceImpact) []ServiceImpact {
-	if q.ID != "" {
-		return all
-	}
-	return all[:min(len(all), maxImpacts)]
-}
-
 // List returns some incidents: those that last first, and then the newest.
 func (j *Journal) List(q Query, now time.Time) (out []Incident) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	entries := slices.Clone(j.entries)
-	slices.Reverse(entries)
-	slices.SortStableFunc(entries, func(a, b *entry) int { return rota.OneIf(b.isOpen()) - rota.OneIf(a.isOpen()) })
-	for _, e := range entries {
+	for _, e := range j.inOrder(q.Service) {
 		hasID := q.ID == "" || e.ID == q.ID
 		hitsService := q.Service == "" || e.hits(q.Service.Short(), q.Since, q.Until)
 		isAsked := hasID && hitsService
@@ -123,6 +115,8 @@ func (j *Journal) List(q Query, now time.Time) (out []Incident) {
 		case q.Limit > 0 && len(out) == q.Limit:
 			return out
 		case !isAsked || !e.last().overlaps(e.began(), q.Since, q.Until):
+		case q.Allows == nil && q.Service != "":
+			out = append(out, e.reportOf(q, now))
 		case q.Allows == nil:
 			out = append(out, e.report(q, now))
 		default:
@@ -132,6 +126,18 @@ func (j *Journal) List(q Query, now time.Time) (out []Incident) {
 		}
 	}
 	return out
+}
+
+// inOrder returns the entries that last, and then the newest. With a service, the times of that service count.
+func (j *Journal) inOrder(service rota.Name) []*entry {
+	entries := slices.Clone(j.entries)
+	slices.Reverse(entries)
+	slices.SortStableFunc(entries, func(a, b *entry) int {
+		beganA, isOpenA := a.timesOf(service)
+		beganB, isOpenB := b.timesOf(service)
+		return cmp.Or(rota.OneIf(isOpenB)-rota.OneIf(isOpenA), beganB.Compare(beganA))
+	})
+	return entries
 }
 
 func (q Query) allowedNames(e *entry) []string {
@@ -170,16 +176,16 @@ func (j *Journal) About(st *state.State, endpoints []rota.EndpointID) map[string
 func (e *entry) report(q Query, now time.Time) Incident {
 	p := e.last()
 	t := p.totals(now)
+	impacts := e.impacts(e.names(), now)
 	x := Incident{
 		ID: e.ID, Title: e.Title, Cause: e.causes(), Level: e.Level,
 		Impact: t.Impact, Clients: p.clientsText(t, e.ofEndpoints()), Affected: t.Affected,
 		Sites: e.Sites, Services: e.Services, ServiceCount: e.Count, AtLeast: e.AtLeast,
 		Began: e.began(), Ended: p.Ended, EndUnseen: p.EndUnseen, Duration: shownLength(e.began(), cmp.Or(p.Ended, now)),
-		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(q.Service), Impacts: q.shown(e.impacts(e.names(), now)),
+		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(q.Service),
 	}
-	if q.Service != "" {
-		x.ServiceImpact = &e.impacts([]string{q.Service.Short()}, now)[0]
-	}
+	x.setImpacts(impacts, q)
+	x.callPlanned(e.Rows)
 	return x
 }
 
@@ -410,6 +416,9 @@ func (x *Incident) Text() string {
 	}
 	if leavesOutNames {
 		line("", "`rota get incidents "+x.ID+" -o json` lists all recorded names.")
+	}
+	if x.ServiceImpact != nil && x.ServiceCount > 1 {
+		line("", "This report is about "+x.ServiceImpact.Service+". `rota get incidents "+x.ID+"` shows the whole incident.")
 	}
 	if x.Shown().Affected > 0 {
 		line("Note:", lengthsNote)

@@ -685,13 +685,13 @@ func briefImpact(f *frame, x *incident.Incident) templ.Component {
 		}
 		ctx = templ.InitializeContext(ctx)
 		ctx = templ.ClearChildren(ctx)
-		if groups := x.ImpactGroups(); x.ServiceImpact == nil && len(groups) > 1 {
+		if groups := x.ServiceGroups(); x.ServiceImpact == nil && len(groups) > 1 {
 			for _, g := range groups[:min(len(groups), impactsBeside)] {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 53, "<p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = sentence(g.Text+": "+humanize.Names(g.Services, namesInRow)).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = sentence(g.Text+": "+g.ServicesText(namesInRow)).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -704,7 +704,7 @@ func briefImpact(f *frame, x *incident.Incident) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if len(groups) > impactsBeside || x.ServiceCount > len(x.Impacts) {
+			if len(groups) > impactsBeside {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 56, "<p class=\"dim\">The incident concerns more names.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -57,6 +57,9 @@ func (in *situation) isFault(f Finding) bool {
 	if len(f.crashing) > 0 { // the crashes themselves are the faults
 		return false
 	}
+	if f.Kind == problem.KindFailback { // the wait is part of the failover, whose incident says when the clients are back
+		return false
+	}
 	return f.Kind != problem.KindWarmup && f.Level != problem.LevelNote && !in.isOnlyReminder(&f) || len(f.undone) > 0
 }
 
@@ -141,6 +144,12 @@ func (all Faults) LostSites() (out []string) {
 	return slices.Compact(out)
 }
 
+// AreOfFailedSites reports whether the cause is that sites have failed as a whole.
+func (all Faults) AreOfFailedSites() bool {
+	sites := all.LostSites()
+	return sites != nil && !slices.ContainsFunc(sites, all[0].in.siteMayWork)
+}
+
 // Describe says what has failed, and who saw what. There must be a fault.
 func (all Faults) Describe() (title, cause string) {
 	var seen []sight
@@ -168,8 +177,8 @@ func (all Faults) Describe() (title, cause string) {
 	if (in.sample.folded || len(in.sample.skipped) > 0) && len(seen) > maxNamed { // their number is not known
 		title, seen, cause = strings.Join(addresses[:maxNamed], ", ")+" and more", seen[:maxNamed], "For example, "
 	}
-	if sites := all.LostSites(); sites != nil && !slices.ContainsFunc(sites, in.siteMayWork) {
-		title = "S" + sitesText(sites)[1:]
+	if all.AreOfFailedSites() {
+		title = "S" + sitesText(all.LostSites())[1:]
 	}
 	if cause += strings.Join(sightSentences(groupSights(seen)), " "); in.view.alone {
 		cause += " Only " + in.view.node + " has seen this failure, so the cause may be its network path to the endpoint."
@@ -197,35 +206,6 @@ func failedMonitors(seen []sight) []string {
 		all = append(all, monitors...)
 	}
 	return humanize.Distinct(all)
-}
-
-// siteMayWork reports whether any service has an endpoint in a site that is not known to be down. One service can lose a
-// site in which the hosts of other services work. The search is long if the site has failed, so its result is kept.
-func (in *situation) siteMayWork(site string) bool {
-	mayWork, known := in.sample.siteMayWork[site]
-	if !known {
-		mayWork = !in.isAllDown(site)
-		in.sample.siteMayWork[site] = mayWork
-	}
-	return mayWork
-}
-
-func (in *situation) isAllDown(site string) bool {
-	usesSite := func(svc *rota.Service) bool {
-		return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Site == site })
-	}
-	for svc := range in.state.ServiceList().Like(usesSite) {
-		for i := range svc.Endpoints {
-			e := &svc.Endpoints[i]
-			if e.Site != site {
-				continue
-			}
-			if verdict, _, _ := in.state.DecidingVerdict(svc.Name, e); verdict.Status != rota.Down {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // Harm says why clients fail because of this fault, or is empty.

@@ -29,14 +29,12 @@ type sample struct {
 	skipped map[netip.Addr][]rota.Name  // the services that are in no class, by each of their failed addresses
 
 	skippedOthers bool // some of these services have no failed address, but may have another problem
-
-	siteMayWork map[string]bool // results of situation.siteMayWork
 }
 
 func newSample(watched map[rota.Name]bool) *sample {
 	return &sample{
 		watched: watched, newest: map[*serviceClass]rota.Name{}, down: map[rota.Name][]netip.Addr{},
-		skipped: map[netip.Addr][]rota.Name{}, siteMayWork: map[string]bool{},
+		skipped: map[netip.Addr][]rota.Name{},
 	}
 }
 

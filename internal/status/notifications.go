@@ -407,14 +407,14 @@ func (in *situation) failureOf(f *Finding) Failure {
 	first := &g.services[0]
 	isFailover := f.Gets == problem.GetsStandby && f.OnStandby
 	needsMoreWords := func(t *serviceTrouble) bool { return t.allStalled || len(t.failing) == 0 || isPlaced(t.Service) }
-	if !isFailover && !f.LostSite || g.count(needsMoreWords) > 0 {
+	if !isFailover && !g.lostSite || g.count(needsMoreWords) > 0 {
 		return Failure{}
 	}
 	clause := serversAre(serverTexts(first.failing), "down")
 	var p problem.Problem
 	addSights(&p, in.view.sights(first.Name, first.failing))
 	in.addRepeated(&p, first.failing)
-	if f.LostSite {
+	if g.lostSite {
 		sites := in.deadSites(g)
 		if len(sites) == 0 || in.view.isOnlyUnreachable(first) || !in.view.areWritten(g) {
 			return Failure{}

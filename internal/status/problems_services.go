@@ -64,7 +64,8 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 			since = rota.Later(in.view.lastFailure(c.Service), since)
 			t.level = waitLevel(since, in.now, problem.RestartTime)
 		}
-		cause := t.cause(kind)
+		lostSite := in.sitesHaveFailed(&t, kind)
+		cause := t.cause(kind, lostSite)
 		if cause != "" {
 			cause += string(t.level)
 		} else if len(c.others) > 0 {
@@ -73,7 +74,7 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 		}
 		g := byCause[cause]
 		if g == nil {
-			g = &troubleGroup{kind: kind, lostSite: kind == problem.KindDegraded && t.onlySitesLost() && !t.served.IsLastResort()}
+			g = &troubleGroup{kind: kind, lostSite: lostSite}
 			groups = append(groups, g)
 		}
 		if cause != "" {
@@ -103,7 +104,7 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 		p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
 	}
 	f := Finding{
-		Problem: p, group: g, About: []string{name}, LostSite: g.lostSite,
+		Problem: p, group: g, About: []string{name}, LostSite: g.hasLeftSites(),
 		inDNS: t.dead != nil && t.dead.inDNS, write: func(p *problem.Problem) { in.writeService(p, t) },
 	}
 	f.setServed(in.view, g)

@@ -19,7 +19,7 @@ import (
 // troubleGroup is the services that have the same trouble for the same cause.
 type troubleGroup struct {
 	kind     problem.Kind
-	lostSite bool // the cause is that sites are lost
+	lostSite bool // the cause is that sites have failed as a whole
 	since    time.Time
 	services []serviceTrouble // at least one
 }
@@ -51,7 +51,8 @@ func (g *troubleGroup) names(st *state.State) []string {
 }
 
 // cause returns a text that services have in common if one cause explains their trouble, or "" if the trouble is the service's own.
-func (t *serviceTrouble) cause(kind problem.Kind) string {
+// sitesHaveFailed is the result of the method with that name.
+func (t *serviceTrouble) cause(kind problem.Kind, sitesHaveFailed bool) string {
 	switch {
 	case t.sel == nil || len(t.Endpoints) == 0:
 		return ""
@@ -65,7 +66,7 @@ func (t *serviceTrouble) cause(kind problem.Kind) string {
 	case t.hasRecovered:
 		slices.Sort(t.seen)
 		return fmt.Sprint(kind, " after a recovery ", t.seen)
-	case kind == problem.KindDegraded && t.onlySitesLost() && !t.served.IsLastResort():
+	case sitesHaveFailed:
 		return "sites " + strings.Join(selection.LostSitesOf(t.Service, t.sel), " ")
 	case len(t.failing) > 0:
 		slices.Sort(t.seen)
@@ -83,6 +84,22 @@ func (t *serviceTrouble) cause(kind problem.Kind) string {
 		return string(kind) + t.panicked.who + " by " + last.Author + " " + last.Set.String()
 	}
 	return ""
+}
+
+// hasLeftSites reports whether a service has lost all its endpoints in some sites, and goes on in the other sites.
+func (t *serviceTrouble) hasLeftSites(kind problem.Kind) bool {
+	return kind == problem.KindDegraded && t.onlySitesLost() && !t.served.IsLastResort()
+}
+
+// hasLeftSites is that of serviceTrouble for any service of the group.
+func (g *troubleGroup) hasLeftSites() bool {
+	return slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.hasLeftSites(g.kind) })
+}
+
+// sitesHaveFailed reports whether whole sites are the cause of a trouble. A service can also lose its only host in a site
+// whose other hosts work, and then the host is the cause.
+func (in *situation) sitesHaveFailed(t *serviceTrouble, kind problem.Kind) bool {
+	return t.hasLeftSites(kind) && !slices.ContainsFunc(selection.LostSitesOf(t.Service, t.sel), in.siteMayWork)
 }
 
 // onlySitesLost reports whether all failing endpoints are down with their sites.
@@ -188,7 +205,7 @@ func (in *situation) groupProblem(g *troubleGroup) Finding {
 		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
 	}
 	f := Finding{
-		Problem: p, group: g, About: p.Services, LostSite: g.lostSite,
+		Problem: p, group: g, About: p.Services, LostSite: g.hasLeftSites(),
 		inDNS: first.dead != nil && first.dead.inDNS, write: func(p *problem.Problem) { in.writeGroup(p, g) },
 	}
 	f.setServed(in.view, g)
@@ -218,12 +235,7 @@ func (in *situation) writeGroup(p *problem.Problem, g *troubleGroup) {
 		p.AddCause(fmt.Sprintf("This node cannot reach %s, but the other node can.", p.Subject))
 		addSights(p, in.view.sights(first.Name, first.failing))
 	case g.lostSite:
-		form := "In %s, %s down for some services, and %s."
-		mayWork := func(site string) bool { return !in.isAllDown(site) }
-		if !slices.ContainsFunc(selection.LostSitesOf(first.Service, first.sel), mayWork) {
-			form = "Outage of %s: %s down, and %s."
-		}
-		p.AddCause(fmt.Sprintf(form, p.Subject,
+		p.AddCause(fmt.Sprintf("Outage of %s: %s down, and %s.", p.Subject,
 			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), in.othersText(g))))
 		p.AddText(in.oldAnswerSentence(g.services...) + in.pendingFailbackText(g.services))
 		addSights(p, in.view.sights(first.Name, first.failing))

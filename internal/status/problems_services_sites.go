@@ -31,6 +31,37 @@ func (in *situation) deadSites(groups ...*troubleGroup) []string {
 	return sites
 }
 
+// isAllDown reports whether every endpoint in a site is known to be down, in all services. The search is long if the site
+// has failed, so its result is kept.
+func (in *situation) isAllDown(site string) bool {
+	allDown, isKnown := in.sitesAllDown.Load(site)
+	if !isKnown {
+		allDown = in.searchAllDown(site)
+		in.sitesAllDown.Store(site, allDown)
+	}
+	return allDown.(bool)
+}
+
+func (in *situation) siteMayWork(site string) bool { return !in.isAllDown(site) }
+
+func (in *situation) searchAllDown(site string) bool {
+	usesSite := func(svc *rota.Service) bool {
+		return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Site == site })
+	}
+	for svc := range in.state.ServiceList().Like(usesSite) {
+		for i := range svc.Endpoints {
+			e := &svc.Endpoints[i]
+			if e.Site != site {
+				continue
+			}
+			if verdict, _, _ := in.state.DecidingVerdict(svc.Name, e); verdict.Status != rota.Down {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // reachesNoFailing reports whether the failing endpoints of a service accept no connection.
 func (in *situation) reachesNoFailing(t *serviceTrouble) bool {
 	return !slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool {

@@ -430,10 +430,13 @@ func TestUnusualAnswers(t *testing.T) {
 			func(x *statustest.Cluster) {
 				x.Edit(time.Minute, func(api *rota.Service, all *rota.Spec) {
 					api.Endpoints[3].Site, all.Services[2].Endpoints[4].Site = "fra", "fra"
+					for i := range all.Services[1].Endpoints {
+						all.Services[1].Endpoints[i].Site = "fra"
+					}
 				})
 				judge(x, rota.Down, "192.0.2.20", "192.0.2.21", "192.0.2.22", "198.51.100.10", "198.51.100.11", "198.51.100.12", "198.51.100.13")
 			},
-			"degraded site ams, for 8m0s: In site ams, 7 addresses are down for some services, and rota wants the other endpoints in the DNS. ams, fra and nyc cannot connect to " +
+			"degraded site ams, for 8m0s: Outage of site ams: 7 addresses are down, and rota wants the other endpoints in the DNS. ams, fra and nyc cannot connect to " +
 				"192.0.2.20, 192.0.2.21 and 192.0.2.22 (refused). Services: api.example.org and www.example.org. [rota status site:ams]\n",
 			"site ams",
 		},

@@ -42,7 +42,7 @@ func TestSiteIsBlamedOnlyIfAllItsHostsFail(t *testing.T) {
 		x.Down[host] = map[string]string{"ams": statustest.Refused, "fra": statustest.Refused}
 		x.Must(t, state.Event{At: down.Since, Kind: state.EventVerdicts, Verdicts: []rota.Verdict{down}})
 		statustest.Mentions(t, x.Sources.View().Summary(nil).Incidents[0].Cause, want...)
-		if got := x.List(); site == "ams" && !strings.Contains(got, "In site ams, 1 address is down for some services") {
+		if got := x.List(); site == "ams" && (strings.Contains(got, "site ams") || !strings.Contains(got, host)) {
 			t.Errorf("other services work in the site, but the problems are %q", got)
 		}
 	}

@@ -21,5 +21,8 @@ const LastResortKeepsExpectUp Feature = 14
 // WarmUpAwaitsAll makes a first answer wait for all verdicts, even if as many endpoints are up as expect_up says.
 const WarmUpAwaitsAll Feature = 14
 
+// FailbackHasRequestTime lets an event say since when its failback has waited for verdicts.
+const FailbackHasRequestTime Feature = 14
+
 // In reports whether a format has the feature.
 func (f Feature) In(format int) bool { return format >= int(f) }

@@ -84,6 +84,7 @@ type Event struct {
 	Join      *Join             `json:"join,omitempty"`
 
 	Given     time.Time  `json:"given,omitzero"`      // when a person gave the order or edited the file; it undoes no later one
+	Requested time.Time  `json:"requested,omitzero"`  // since when a failback has waited for verdicts; only incidents use it
 	Failovers []Failover `json:"failovers,omitempty"` // of hold; of failback: those that the person saw
 
 	Following []Event `json:"following,omitempty" hidden:"true"` // later orders of the same node, which take effect with this one; no Record has them

@@ -56,7 +56,7 @@ var fieldFormats = map[string]map[int]string{
 	"EndedByPerson":     {13: "endpoint at"},
 	"Endpoint":          {13: "address monitor weight priority site labels agent checks name family conditions alias flattened monitor_name state"},
 	"EndpointID":        {13: "service address"},
-	"Event":             {13: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed author guarded keys join authority discovered resolved planned told edit added update updated lacks_marks failback signed balances zones shared_zones backup ends given failovers following serial shift"},
+	"Event":             {13: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed author guarded keys join authority discovered resolved planned told edit added update updated lacks_marks failback signed balances zones shared_zones backup ends given failovers following serial shift", 14: "requested"},
 	"Failover":          {13: "service began held ended_shift primaries"},
 	"KeptHold":          {13: "place ipv6 priority standbys held until"},
 	"KeptHolds":         {13: "service holds"},
