@@ -7,6 +7,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/nameserver/traffic"
+	"github.com/rota-dns/rota/internal/util/dnsclient"
 )
 
 // Offsets from the end of a SOA record, and sizes.
@@ -26,6 +27,7 @@ type preparedQuery struct {
 	edns  bool
 	do    bool
 	co    bool // as in question
+	own   bool // a rota node checks the answer
 
 	sentCookie, sentSubnet sentOption
 
@@ -79,8 +81,10 @@ func readPrepared(p []byte, n int, udp bool) (q preparedQuery) {
 			return q
 		}
 		q.edns, q.do, q.co = true, p[after+7]&bitDO != 0, p[after+7]&bitCO != 0
+		offered := int(binary.BigEndian.Uint16(p[after+3:]))
+		q.own = offered == dnsclient.WitnessSize
 		if udp {
-			q.limit = max(plainSize, min(int(binary.BigEndian.Uint16(p[after+3:])), ednsSize))
+			q.limit = max(plainSize, min(offered, ednsSize))
 		}
 		size := int(binary.BigEndian.Uint16(p[after+9:]))
 		after += optSize

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/dnsclient"
 )
 
 // serve answers one packet. If the code panics, the answer is SERVFAIL, and other queries are not affected.
@@ -196,7 +197,10 @@ func respondUnsigned(c *zoneIndex, st *state.State, packet []byte, from sender, 
 	m.Rcode, m.Authoritative, m.Truncated = a.rcode, a.aa, a.unsigned
 	m.Answer, m.Ns = a.answer, a.authority
 	m.Extra = append(a.additional, m.Extra...)
-	what = outcome{view: a.zone, source: a.source, counted: a.counted}
+	what = outcome{view: a.zone, source: a.source}
+	if isOwn := q.edns != nil && q.edns.size == dnsclient.WitnessSize; !isOwn {
+		what.counted = a.counted
+	}
 	if len(a.answer) > 0 {
 		what.first = a.answer[0].Header().Rrtype
 	}

@@ -48,7 +48,9 @@ func (w *worker) answer(now *source, b []byte, n int, q *preparedQuery, found pa
 			if limited {
 				reply = w.limit(guards.limiter, reply, q.kind(reply), to, from)
 			}
-			w.server.countEndpoints(&w.endpoints, reply, q.counted)
+			if !q.own {
+				w.server.countEndpoints(&w.endpoints, reply, q.counted)
+			}
 			return reply
 		}
 	}

@@ -261,7 +261,7 @@ func (s *Server) reportUnsent(why sendFailure, to netip.Addr, err error) {
 }
 
 // An answer to a question for A or AAAA counts once for each service in it: for its alias, or for its first address. One that is truncated or above the
-// rate limit does not count, because the resolver asks again.
+// rate limit does not count, because the resolver asks again. Nor does the answer to a rota node that checks this server.
 
 func asksForAddress(qtype uint16) bool { return qtype == dns.TypeA || qtype == dns.TypeAAAA }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/dnsclient"
 )
 
 func TestStats(t *testing.T) {
@@ -132,6 +133,22 @@ func TestWhatAnAnswerCountsFor(t *testing.T) {
 		s := serverOf(t, o)
 		sendQueries(s, questionFor(t, question))
 		diff(t, question, countsOf(s), want)
+	}
+}
+
+// The answer for www is prepared, and that for toto is not.
+func TestAnswersToTheWitnessDoNotCount(t *testing.T) {
+	o := steering(t, "to CNAME www\ntoto CNAME to\n", service("www.example.org", "192.0.2.1"))
+	for _, name := range []string{"www", "toto"} {
+		for size, want := range map[uint16]counts{dnsclient.WitnessSize: {}, 1232: {"www 192.0.2.1": 1}} {
+			packet, err := new(dns.Msg).SetQuestion(name+".example.org.", dns.TypeA).SetEdns0(size, false).Pack()
+			if err != nil {
+				t.Fatal(err)
+			}
+			s := serverOf(t, o)
+			sendQueries(s, packet)
+			diff(t, fmt.Sprint(name, " with size ", size), countsOf(s), want)
+		}
 	}
 }
 

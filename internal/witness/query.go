@@ -33,7 +33,6 @@ const (
 
 const (
 	askTimeout = 3 * time.Second // for one query in all
-	udpSize    = 1232            // offered size of answers (DNS flag day 2020)
 	tcpAfter   = time.Second     // then TCP is tried as well
 )
 
@@ -42,7 +41,7 @@ func question(name rota.Name, t uint16) *dns.Msg {
 	m := new(dns.Msg)
 	m.SetQuestion(name.String(), t)
 	m.RecursionDesired = false
-	m.SetEdns0(udpSize, false)
+	m.SetEdns0(dnsclient.WitnessSize, false)
 	return m
 }
 

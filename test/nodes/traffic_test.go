@@ -58,8 +58,9 @@ func TestCountedAnswersOfACluster(t *testing.T) {
 		c := nodetest.Start(t, dir, nodetest.OneStandby, nodetest.InMode(nodetest.Raft, 3))
 		time.Sleep(15 * time.Second)
 		askEach(c)
+		time.Sleep(150 * time.Second) // these queries leave the chart
 		c.SetStatus(rota.Down, nodetest.MainSite)
-		time.Sleep(150 * time.Second) // the queries with which the nodes check the change leave the chart, too
+		time.Sleep(30 * time.Second) // the queries with which the nodes check the change do not count
 		before := c.Nodes[2].Metric("rota_endpoint_answers_total")
 		askEach(c)
 		wantCounted(c.Nodes[1], t, "192.0.2.1=0 192.0.2.2=7 a b c")
@@ -72,7 +73,6 @@ func TestCountedAnswersOfACluster(t *testing.T) {
 
 func TestCountedAnswersUnderALease(t *testing.T) {
 	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
-		time.Sleep(2 * time.Minute) // the queries of the setup leave the chart
 		askEach(c)
 		wantCounted(c.Nodes[0], t, "192.0.2.1=1 a unasked")
 		wantCounted(c.Nodes[2], t, "192.0.2.1=5 a c unasked")

@@ -20,6 +20,11 @@ const (
 	maxDatagram = 4096                   // size of the buffer for reading
 )
 
+// WitnessSize is the size of answers that rota offers when it checks what a name server answers. rota's name server
+// recognizes these queries by it, and does not count them as queries of clients. It is one less than the usual size
+// (DNS flag day 2020). An EDNS option would be a more explicit mark, but some servers and firewalls refuse unknown options.
+const WitnessSize = 1231
+
 // ErrMismatch means that a message over TCP does not answer the query. Over UDP such messages are ignored.
 var ErrMismatch = errors.New("the message received does not answer the query")
 
