@@ -23,8 +23,9 @@ import (
 )
 
 const (
-	judgeEvery = 3 * time.Second
-	judgeShare = 300 // with many services, judging takes at most this part of the time
+	judgeEvery       = 3 * time.Second
+	judgeShare       = 300 // with many services, judging takes at most this part of the time
+	judgeChangeShare = 20  // the same while the state changes, because people then watch the report
 
 	copyFailoverEvery   = 5 * time.Second // there may be hundreds of standbys
 	copyFailoverTimeout = 3 * time.Second
@@ -88,14 +89,14 @@ func (k *failoverKeeper) judgeService(st *state.State, svc *rota.Service) readin
 
 func (k *failoverKeeper) run(ctx context.Context) error {
 	var current time.Time   // when the report was last known to be current
-	var due time.Time       // of the next judgment
+	var rest judgeRest      // until the next judgment
 	var usual time.Duration // that judging takes
 	var judged judgedInputs // of the report, while this node leads
 	for wait := time.Second; clock.Pause(ctx, wait, nil) == nil; {
 		if k.leads() {
 			wait = clock.Aligned(judgeEvery) // also between rare judgments, to notice the end of the term
 			current = time.Now()
-			if current.Before(due) {
+			if !rest.isOver(judged.state.Value() != k.decided()) {
 				continue
 			}
 			k.surge.giveWay(ctx)
@@ -107,19 +108,19 @@ func (k *failoverKeeper) run(ctx context.Context) error {
 			facts := k.facts(k.decided())
 			inputs := inputsOf(facts, evidenceChanges)
 			if judged.stillHoldFor(inputs) {
-				due = time.Now().Add(judgeShare * min(time.Since(current), usual))
+				rest = judgeRest{time.Now(), min(time.Since(current), usual)}
 				continue
 			}
 			judged = inputs
 			k.judgeAll(facts)
 			took := time.Since(current)
 			// A single slow round, as after a stop of the process, must not delay the next round by hours.
-			due = time.Now().Add(judgeShare * min(took, usual))
+			rest = judgeRest{time.Now(), min(took, usual)}
 			usual = took
 			continue
 		}
 		wait = copyFailoverEvery
-		due = time.Time{}
+		rest = judgeRest{}
 		judged = judgedInputs{}
 		if k.copyFromLeader(ctx) == nil {
 			current = time.Now()
@@ -130,6 +131,19 @@ func (k *failoverKeeper) run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// judgeRest is the pause after a round of judging.
+type judgeRest struct {
+	began time.Time
+	work  time.Duration // that the round took
+}
+
+func (r judgeRest) isOver(hasNewState bool) bool {
+	if hasNewState {
+		return time.Since(r.began) >= judgeChangeShare*r.work
+	}
+	return time.Since(r.began) >= judgeShare*r.work
 }
 
 // judgeAll replaces the report if the judgment has changed.

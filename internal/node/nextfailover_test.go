@@ -243,3 +243,18 @@ func TestJudgmentIsRepeatedWhenAFactChanges(t *testing.T) {
 		})
 	}
 }
+
+// A busy machine needs a tenth of a second for some hundred names.
+func TestNewStateShortensTheRestOfTheJudge(t *testing.T) {
+	for hasNewState, want := range map[bool]time.Duration{true: 2 * time.Second, false: 30 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			rest := judgeRest{time.Now(), 100 * time.Millisecond}
+			for !rest.isOver(hasNewState) {
+				time.Sleep(time.Second)
+			}
+			if got := time.Since(rest.began); got != want {
+				t.Errorf("a new state: %t; the judge rests for %v, want %v", hasNewState, got, want)
+			}
+		})
+	}
+}
