@@ -1,6 +1,7 @@
 package page
 
 import (
+	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -27,7 +28,7 @@ type word struct {
 }
 
 func newWord(st *state.State, typed string) *word {
-	w := &word{match: config.EncodeName(typed), lower: strings.ToLower(typed), named: map[rota.EndpointID]bool{}}
+	w := &word{match: config.EncodeName(asConfigured(st, typed)), lower: strings.ToLower(typed), named: map[rota.EndpointID]bool{}}
 	w.encoded = strings.ToLower(w.match)
 	ids, _ := st.Matcher().Match(w.match) // most words name no endpoint
 	for _, id := range ids {
@@ -45,6 +46,37 @@ func newWord(st *state.State, typed string) *word {
 	w.address = address.WithZone("")
 	w.inText = regexp.MustCompile(before + regexp.QuoteMeta(w.address.String()) + after)
 	return w
+}
+
+// asConfigured returns a term with `site:` or `label:` in the spelling of the configuration, and other terms unchanged.
+// Commands distinguish upper and lower case in these terms, but a filter ignores case unless two spellings exist.
+func asConfigured(st *state.State, term string) string {
+	kind, typed, _ := strings.Cut(term, ":")
+	kind = strings.ToLower(kind)
+	if typed == "" || kind != "site" && kind != "label" {
+		return term
+	}
+	spellings := map[string]bool{}
+	note := func(site string, labels map[string]string) {
+		if kind == "site" && strings.EqualFold(site, typed) {
+			spellings[site] = true
+		}
+		for key, value := range labels {
+			if kind == "label" && strings.EqualFold(key+"="+value, typed) {
+				spellings[key+"="+value] = true
+			}
+		}
+	}
+	for svc := range st.ServiceList().Scan() {
+		note("", svc.Labels)
+		for i := range svc.Endpoints {
+			note(svc.Endpoints[i].Site, svc.Endpoints[i].Labels)
+		}
+	}
+	if len(spellings) == 1 {
+		return kind + ":" + slices.Collect(maps.Keys(spellings))[0]
+	}
+	return kind + ":" + typed
 }
 
 // newWords returns the different words of a filter, whose text it cuts to maxFilter.

@@ -119,6 +119,7 @@ func TestFilterFindsServicesAndHosts(t *testing.T) {
 		{"health:up 192.0.2.1", "www", "192.0.2.1"},
 		{"health:down", "", ""},
 		{"site:ams web1", "mail", web1},
+		{"Site:AMS web1", "mail", web1},
 		{"ams 203.", "", "203.0.113.5"},
 	} {
 		if got := linked(serviceTable(h, c.query), "services"); got != c.services {
@@ -130,6 +131,27 @@ func TestFilterFindsServicesAndHosts(t *testing.T) {
 	}
 	if page := textOf(load(h, "/hosts?q=198.51.100.7")); strings.Count(page, "degraded") != 2 {
 		t.Errorf("the filter hides the failed address of a host or its site:\n%s", page)
+	}
+}
+
+func TestSpellingOfSitesAndLabels(t *testing.T) {
+	svc := rota.Service{Name: "www.example.org.", TTL: 30, Safety: rota.DefaultSafety(), Labels: map[string]string{"Tier": "web"}}
+	for i, site := range []string{"lon", "fra", "FRA"} {
+		e := rota.Endpoint{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + i)}), Weight: 1, Site: site}
+		e.Labels = map[string]string{"rack": "A1"}
+		svc.Endpoints = append(svc.Endpoints, e)
+	}
+	st, err := new(state.State).Apply(state.Event{Index: 1, At: start, Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{svc}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for typed, want := range map[string]string{
+		"SITE:LON": "site:lon", "site:fra": "site:fra", "site:FRA": "site:FRA", "site:Paris": "site:Paris",
+		"label:tier=WEB": "label:Tier=web", "Label:RACK=a1": "label:rack=A1", "label:LON": "label:LON", "2001:DB8::1": "2001:DB8::1",
+	} {
+		if got := asConfigured(st, typed); got != want {
+			t.Errorf("%s: got %s, want %s", typed, got, want)
+		}
 	}
 }
 
@@ -187,6 +209,9 @@ func TestNamesInUnicode(t *testing.T) {
 		if w := ask(h, http.MethodGet, path, nil); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), books) {
 			t.Errorf("%s: %d %.200s", path, w.Code, w.Body)
 		}
+	}
+	for _, path := range []string{"/", "/services/" + books} {
+		statustest.Mentions(t, textOf(load(h, path)), "bücher.example.org ("+books+")")
 	}
 	if w := ask(h, http.MethodGet, "/badge/"+url.PathEscape("büro.example.org.svg"), nil); w.Code != http.StatusNotFound {
 		t.Errorf("the badge of another name has the status %d", w.Code)

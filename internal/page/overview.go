@@ -295,7 +295,7 @@ func parseFilter(st *state.State, text string) (filter, error) {
 	}
 	f.health = health
 	for _, term := range terms {
-		key, value, ok := strings.Cut(term, ":")
+		key, value, ok := strings.Cut(asConfigured(st, term), ":")
 		switch key = strings.ToLower(key); {
 		case ok && key == "site":
 			if f.site != "" {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -39,13 +40,30 @@ func parts(s string) []part {
 		if m[0] > end {
 			out = append(out, part{s[end:m[0]], false})
 		}
-		out = append(out, part{strings.Trim(s[m[0]:m[1]], "`"), true})
+		out = append(out, part{monoText(s[m[0]:m[1]]), true})
 		end = m[1]
 	}
 	if end < len(s) {
 		out = append(out, part{s[end:], false})
 	}
 	return out
+}
+
+// monoText returns what is shown for a match of names. People copy commands and URLs, so their names stay as they are.
+func monoText(match string) string {
+	if strings.HasPrefix(match, "`") || strings.Contains(match, "://") {
+		return strings.Trim(match, "`")
+	}
+	return readableName(match)
+}
+
+// readableName adds the letters of an international name. The encoded form stays, because letters of different scripts
+// can look alike, and because logs and other programs show that form.
+func readableName(name string) string {
+	if decoded := config.DecodeName(name); decoded != name {
+		return decoded + " (" + name + ")"
+	}
+	return name
 }
 
 // withoutNesting turns a remark in parentheses within another one into a part of that remark. A headline quotes reasons
