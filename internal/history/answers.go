@@ -29,6 +29,7 @@ type Answered struct {
 	Share   float64   // of the clients, from 0 to 1
 	Health  State     // Up or Down; None: no check tells
 	Failed  time.Time // with Down: when the first probe failed
+	Absent  bool      // unless Up: a drain or a maintenance is in force
 }
 
 // allClients is the unit in which shares are stored.
@@ -73,10 +74,11 @@ func (a *nameAccount) lastAssumed(now uint32) uint32 {
 	return a.AssumedUntil
 }
 
-// endpointAccount is the same for an endpoint. Its meter ends at the last change of Health.
+// endpointAccount is the same for an endpoint. Its meter ends at the last change of Health or Plan.
 type endpointAccount struct {
 	Meter  meter
 	Health State
+	Plan   plan
 	Share  share
 }
 
@@ -100,7 +102,9 @@ func (s *Store) SetAnswer(name rota.Name, a Answer) {
 		}
 	}
 	for i, e := range next {
-		x.setHealth(&x.endpoints[i].account, e, at, s.observed)
+		account := &x.endpoints[i].account
+		isAnswered := e.Share > 0 || a.Unread && account.Share.Now > 0
+		x.setHealth(account, e, account.nextPlan(e, isAnswered, at), at, s.observed)
 	}
 	if !a.Unread {
 		x.setShares(a, next, at, s.observed)
@@ -144,11 +148,11 @@ func within(t time.Time, first, last uint32) uint32 {
 }
 
 // setHealth records whether an endpoint works. A failure counts from its first failed probe, which is in the past.
-func (x *service) setHealth(e *endpointAccount, next Answered, at uint32, observed series) {
+func (x *service) setHealth(e *endpointAccount, next Answered, planned plan, at uint32, observed series) {
 	if e.Meter.Start == 0 {
 		e.Meter.Start = at
 	}
-	if e.Health == next.Health {
+	if e.Health == next.Health && e.Plan == planned {
 		return
 	}
 	since := at
@@ -159,6 +163,7 @@ func (x *service) setHealth(e *endpointAccount, next Answered, at uint32, observ
 	x.account.Meter = x.meterUntil(at, observed)
 	e.Meter = e.meterUntil(since, observed)
 	e.Health = next.Health
+	e.Plan = planned
 }
 
 // addPastLoss adds what a share of the clients has lost between the first failed probe and the verdict.

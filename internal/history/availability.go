@@ -95,10 +95,10 @@ func (e *endpointAccount) meterUntil(at uint32, observed series) meter {
 		return m
 	}
 	m.extend(at, func(from, to uint32) piece {
-		switch e.Health {
-		case Up:
+		switch {
+		case e.Health == Up, e.Health == Down && e.isExcused(at):
 			return piece{End: to}
-		case Down:
+		case e.Health == Down:
 			return piece{End: to, Lost: 1000 * uint64(observed.secondsUp(from, to))}
 		}
 		return piece{End: to, Unknown: observed.secondsUp(from, to)}

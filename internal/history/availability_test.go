@@ -38,6 +38,20 @@ func (t *testStore) uptimes(period time.Duration) (ofName, ofMain Uptime) {
 // Each case begins after 1,000 seconds in which all was well, and ends 1,000 seconds later.
 func TestAvailability(t *testing.T) {
 	const second = time.Second
+	drained := func(a *Answer) { a.Endpoints[0].Absent = true }
+	restartUnderDrain := func(s *testStore) {
+		s.answer(Down, 0, drained)
+		s.wait(100 * second)
+	}
+	outlastsDrain := func(length time.Duration, share float64) func(*testStore) {
+		return func(s *testStore) {
+			restartUnderDrain(s)
+			s.answer(Down, share)
+			s.wait(length)
+			s.answer(Down, share)
+			s.answer(Up, share)
+		}
+	}
 	for _, c := range []struct {
 		what                 string
 		share                float64 // of the main server at first
@@ -54,6 +68,41 @@ func TestAvailability(t *testing.T) {
 			s.wait(19 * second)
 			s.answer(Down, 0)
 		}, 3.75, 985, 2000},
+		{"a drained server is down", 0, restartUnderDrain, 0, 0, 2000},
+		{"a failure outlasts its drain briefly", 0, outlastsDrain(29*second, 0), 0, 0, 2000},
+		{"a failure outlasts its drain", 0, outlastsDrain(30*second, 0), 0, 30, 2000},
+		{"clients get the address after the drain", 0, outlastsDrain(6*second, 1), 0.6, 6, 2000},
+		{"a server does not return from its drain", 0, func(s *testStore) {
+			restartUnderDrain(s)
+			s.answer(Down, 0)
+		}, 0, 900, 2000},
+		{"a server returns soon after a maintenance without probes", 0, func(s *testStore) {
+			s.answer(None, 0, drained)
+			s.wait(100 * second)
+			s.answer(None, 0)
+			s.answer(Down, 0)
+			s.wait(20 * second)
+			s.answer(Up, 0)
+		}, 0, 0, 2000},
+		{"a second drain follows soon", 0, func(s *testStore) {
+			restartUnderDrain(s)
+			s.answer(Down, 0)
+			s.wait(10 * second)
+			s.answer(Down, 0, drained)
+		}, 0, 0, 2000},
+		{"a crashed server is drained", 0, func(s *testStore) {
+			s.answer(Down, 0)
+			s.wait(10 * second)
+			s.answer(Down, 0, drained)
+		}, 0, 1004, 2000},
+		{"a drain reaches the DNS late", 1, func(s *testStore) {
+			s.answer(Down, 1, drained)
+			s.wait(100 * second)
+			s.answer(Down, 0, drained)
+		}, 119, 104, 2000},
+		{"a drain while the DNS cannot be read", 1, func(s *testStore) {
+			s.answer(Down, 0, drained, func(a *Answer) { a.Unread = true })
+		}, 1004, 1004, 2000},
 		{"the DNS is written late", 1, func(s *testStore) {
 			s.answer(Down, 1)
 			s.wait(100 * second)

@@ -28,7 +28,7 @@ func (x *service) appendAccountValues(to []byte) []byte {
 	to = a.Meter.appendPieces(to)
 	for i := range x.endpoints {
 		e := &x.endpoints[i].account
-		to = appendNumbers(to, uint32(e.Health), e.Share.Now, e.Share.Before)
+		to = appendNumbers(to, uint32(e.Health), uint32(e.Plan), e.Share.Now, e.Share.Before)
 		to = e.Meter.appendPieces(to)
 	}
 	return to
@@ -51,6 +51,7 @@ func (x *service) readAccounts(common, own *string) {
 	for i := range x.endpoints {
 		e := &x.endpoints[i].account
 		e.Health = State(readNumber(from))
+		e.Plan = plan(readNumber(from))
 		readNumbers(from, &e.Share.Now, &e.Share.Before)
 		e.Meter.readPieces(from)
 	}

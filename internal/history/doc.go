@@ -1,9 +1,10 @@
 // Package history remembers for some days which state services, endpoints and the votes of vantages had, how long probes took, and for how long
 // services were up. It stores what it is told and answers questions about it; internal/node/recorder observes the states.
 //
-// It also calculates availability. An endpoint is unavailable while it is down. A name is unavailable for the share of its
-// clients that have such an endpoint, or no endpoint, from the name servers or from a cache. Only the last change of an
-// answer is remembered for this. If several changes follow within one TTL, the caches seem to expire a little later.
+// It also calculates availability. An endpoint is unavailable while it is down, except for planned work. A name is
+// unavailable for the share of its clients that have an endpoint that is down, or no endpoint, from the name servers or
+// from a cache. Only the last change of an answer is remembered for this. If several changes follow within one TTL, the
+// caches seem to expire a little later.
 //
 // It stores changes, and services that had the same states at the same times share the memory for them. Limits:
 //
@@ -23,6 +24,6 @@
 // # Files
 //
 //   - The store: store.go, limits.go, file.go
-//   - What it keeps: services.go, compact*.go, series.go, times.go, days.go, answers.go, meter.go
+//   - What it keeps: services.go, compact*.go, series.go, times.go, days.go, answers.go, plannedwork.go, meter.go
 //   - What it shows: strips.go, contacts.go, availability.go
 package history

@@ -2,12 +2,15 @@ package nodes
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/node/nodetest"
+	"github.com/rota-dns/rota/internal/node/recorder"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -90,4 +93,88 @@ func wantSameLoss(t *testing.T, c *nodetest.Cluster, name string) time.Duration 
 		}
 	}
 	return want
+}
+
+// lossesOf returns the time that a name has lost, followed by that of each endpoint.
+func lossesOf(m *nodetest.Node, name string) (out []time.Duration) {
+	var v api.HistoryView
+	m.Cluster.Must(m.Request("GET history?name="+name+"&for=24h&steps=1", nil, &v))
+	for _, x := range v.Availability {
+		out = append(out, x.Periods[0].Unavailable)
+	}
+	return out
+}
+
+func TestPlannedWorkCostsNoAvailability(t *testing.T) {
+	// This name keeps the probes running, which a maintenance would stop.
+	const neighbor = `  other.lb.test: {endpoints: [192.0.2.1, 192.0.2.2], check: "tcp://{}:80", publish: dns}
+`
+	modes := testhelp.Size("alone", "alone three")
+	nodetest.InModes(t, modes, onlyWWW+neighbor, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		for _, x := range []struct {
+			action     rota.Action
+			dead, want time.Duration // the order ends 4 minutes after the failure
+		}{
+			{rota.ActionDrain, time.Minute, 0},
+			{rota.ActionMaintenance, 4 * time.Minute, 0},
+			{rota.ActionDrain, 6 * time.Minute, 2 * time.Minute},
+			{rota.ActionForceDown, time.Minute, time.Minute},
+		} {
+			before := lossesOf(last, "www.lb.test")
+			c.SetOverride(0, x.action, "www.lb.test", 5*time.Minute, nodetest.MainSite)
+			time.Sleep(time.Minute)
+			c.SetStatus(rota.Down, nodetest.MainSite)
+			time.Sleep(x.dead)
+			c.SetStatus(rota.Up, nodetest.MainSite)
+			time.Sleep(7*time.Minute - x.dead)
+			after := lossesOf(last, "www.lb.test")
+			ofName, ofMain := after[0]-before[0], after[1]-before[1]
+			if probing := min(x.want, 15*time.Second); ofName != 0 || (ofMain-x.want).Abs() > probing {
+				t.Errorf("%+v: the name has lost %v, and its main server %v", x, ofName, ofMain)
+			}
+		}
+	})
+}
+
+func TestCrashKeepsARunningOutage(t *testing.T) {
+	const outage = 5 * time.Minute
+	for what, dead := range map[string][]string{
+		"the main server": {nodetest.MainSite}, "the name": {nodetest.MainSite, nodetest.StandbySite},
+	} {
+		t.Run(what, func(t *testing.T) {
+			nodetest.InModes(t, "alone", onlyWWW, func(t *testing.T, c *nodetest.Cluster, m *nodetest.Node) {
+				c.SetStatus(rota.Down, dead...)
+				time.Sleep(outage)
+				before := lossesOf(m, "www.lb.test")
+				m.Kill()
+				c.SetStatus(rota.Up, dead...)
+				m.Start()
+				time.Sleep(time.Minute)
+				for i, lost := range lossesOf(m, "www.lb.test") {
+					if lost < before[i]-time.Minute {
+						t.Errorf("loss %d was %v before the crash, and is %v", i, before[i], lost)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A failure is over, a drained server is down, and so is a replica.
+func TestHistoryIsSeldomSavedWhileAllIsWell(t *testing.T) {
+	const replica = "192.0.2.22"
+	const database = `  db.lb.test: {endpoints: [192.0.2.21, 192.0.2.22], check: "tcp://{}:81", publish: dns, policy: {expect_up: 1}}
+`
+	nodetest.InModes(t, "alone", onlyWWW+database, func(t *testing.T, c *nodetest.Cluster, m *nodetest.Node) {
+		c.FailForAWhile(nodetest.MainSite)
+		time.Sleep(time.Minute)
+		c.SetOverride(0, rota.ActionDrain, "www.lb.test", time.Hour, nodetest.StandbySite)
+		c.SetStatus(rota.Down, nodetest.StandbySite, replica)
+		time.Sleep(3 * time.Minute)
+		c.Must(os.Remove(filepath.Join(m.Dir, recorder.File)))
+		time.Sleep(5 * time.Minute)
+		if _, err := os.Stat(filepath.Join(m.Dir, recorder.File)); err == nil {
+			t.Error("the history was saved again")
+		}
+	})
 }

@@ -291,5 +291,12 @@ func pastHealth(v *status.View, sel *selection.Selection, e *rota.Endpoint) (out
 	case !verdict.Disputed:
 		out.Health = history.Up
 	}
+	out.Absent = out.Health != history.Up && isAbsent(v.State, sel.Service, e)
 	return out, verdict.Since
+}
+
+// isAbsent reports whether an endpoint is taken out for planned work.
+func isAbsent(st *state.State, service rota.Name, e *rota.Endpoint) bool {
+	o := st.Override(rota.EndpointID{Service: service, Address: e.Address})
+	return o != nil && o.Action.IsAbsence()
 }

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
@@ -34,13 +35,14 @@ import (
 const File = "history"
 
 const (
-	historySaveEvery = time.Minute      // if a state has changed
-	historyAtLeast   = 10 * time.Minute // otherwise: after a crash, so much time may be missing
-	historySaveShare = 200              // with many services the file takes long to write, and at most this part of the time
-	historyLookEvery = 5 * time.Second  // for vantages that have become silent
-	historyLookShare = 20               // while very many states change, recording them takes at most this part of the time, and later changes are recorded together
-	historyPatience  = 5 * time.Minute  // a new service is recorded when all its endpoints have a verdict or one fails, but at the latest after this time
-	historyOutdated  = 15 * time.Second // when this node has had no contact with the cluster for so long, it no longer knows the states
+	historySaveEvery   = time.Minute      // if a state has changed, or an outage runs
+	historyAtLeast     = 10 * time.Minute // otherwise: after a crash, so much time may be missing
+	historySaveShare   = 200              // with many services the file takes long to write, and at most this part of the time
+	historyOutageShare = 50               // the same while an outage runs
+	historyLookEvery   = 5 * time.Second  // for vantages that have become silent
+	historyLookShare   = 20               // while very many states change, recording them takes at most this part of the time, and later changes are recorded together
+	historyPatience    = 5 * time.Minute  // a new service is recorded when all its endpoints have a verdict or one fails, but at the latest after this time
+	historyOutdated    = 15 * time.Second // when this node has had no contact with the cluster for so long, it no longer knows the states
 )
 
 // Events is the log of a node. The methods are those of cluster.Node.
@@ -75,6 +77,8 @@ type Options struct {
 type Keeper struct {
 	*history.Store
 	o Options
+
+	hasOutage atomic.Bool // the losses of some name or endpoint grow, although no state changes
 }
 
 // New returns a Keeper with an empty history.
@@ -82,7 +86,7 @@ func New(o Options) *Keeper {
 	return &Keeper{Store: history.New(o.Events.Now), o: o}
 }
 
-// Run reads the file, records, and writes the file when something has changed, and when ctx ends.
+// Run reads the file, records, and writes the file after a change, during an outage, and when ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
 	path := filepath.Join(k.o.Dir, File)
 	if err := k.Load(path); err != nil {
@@ -98,7 +102,10 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 		k.Trim()
 		edition, wait := k.Edition(), historyAtLeast
-		if edition != saved {
+		switch {
+		case k.hasOutage.Load():
+			wait = min(wait, historyOutageShare*took)
+		case edition != saved:
 			wait = min(wait, historySaveShare*took)
 		}
 		if time.Since(at) < wait && !ended {
@@ -148,6 +155,7 @@ func (k *Keeper) record(ctx context.Context) {
 		changed, began := k.o.DecisionsChanged.Wait(), time.Now()
 		served, events := k.served(), k.eventsAfter(&lastEvent)
 		r.record(served, events, k.o.Reports(), k.o.Leads())
+		k.hasOutage.Store(len(r.outages) > 0)
 		if time.Since(looked) >= historyLookEvery {
 			looked = time.Now()
 			k.pauseIfOutdated()

@@ -24,6 +24,7 @@ type historyRecorder struct {
 	served  servedAnswers           // that were recorded last
 	looked  time.Time               // when that was
 
+	outages    map[rota.Name]bool // services whose clients fail, or that have a failed endpoint
 	unsettled  map[rota.Name]bool // services whose state may change without an event; true: their answer is recorded again too
 	incomplete map[rota.Name]bool // new services that are not recorded yet, because an endpoint has no verdict
 	since      time.Time          // when the first of them was found
@@ -164,6 +165,7 @@ func (r *historyRecorder) vantages(configured []rota.Vantage, heard map[string]*
 func (r *historyRecorder) removed(name rota.Name) {
 	r.store.SetService(name, history.None, false, nil)
 	r.store.SetAnswer(name, history.Answer{})
+	delete(r.outages, name)
 }
 
 // service records a service with its endpoints and the votes on them. Votes that are not in a report are those of the time of the verdict.
@@ -186,6 +188,7 @@ func (r *historyRecorder) service(st *state.State, svc *rota.Service, vantages [
 		r.unsettled[name] = false
 	}
 	r.store.SetService(name, past, outcome.AnyUp, endpoints)
+	r.setOutage(name, past == history.Down || hasFailedEndpoint(st, svc, endpoints))
 	for i, e := range svc.Endpoints {
 		for _, v := range vantages {
 			report := heard[v]
@@ -214,6 +217,30 @@ func (r *historyRecorder) service(st *state.State, svc *rota.Service, vantages [
 			}
 		}
 	}
+}
+
+func (r *historyRecorder) setOutage(name rota.Name, runs bool) {
+	switch {
+	case !runs:
+		delete(r.outages, name)
+	case r.outages == nil:
+		r.outages = map[rota.Name]bool{name: true}
+	default:
+		r.outages[name] = true
+	}
+}
+
+// hasFailedEndpoint reports whether an endpoint is down, unless that is normal: for a replica, or during planned work.
+func hasFailedEndpoint(st *state.State, svc *rota.Service, endpoints []history.Endpoint) bool {
+	for i, e := range endpoints {
+		if e.State != history.Down || isAbsent(st, svc.Name, &svc.Endpoints[i]) {
+			continue
+		}
+		if sel := st.Selection(svc.Name); sel != nil && !selection.ExpectationOf(svc, sel).Down(sel.Candidate(e.Address)) {
+			return true
+		}
+	}
+	return false
 }
 
 // firstLookup is how long a service may wait for the first addresses of its host names before it counts as down. The
