@@ -79,7 +79,8 @@ var anySentences = []exception{
 		[]string{
 			"client/view/hints.go:InText", "client/view/hints.go:Command", "client/view/screen.go:Printable",
 			"nagios/nagios.go:Line", "notify/cut.go:cutAtSpace", "page/text.go:parts", "provider/rest/client.go:Clean",
-			"status/wording.go:sentence", "terraform/client.go:withoutPositions",
+			"status/wording.go:sentence", "terraform/client.go:withoutPositions", "page/text.go:monoText",
+			"config/names.go:DecodeName",
 		},
 	},
 	{

@@ -90,6 +90,8 @@ func TestIncidentsAgreeWithAvailability(t *testing.T) {
 					r.pause(20*time.Second, 4*time.Minute)
 					r.step()
 				}
+				r.pause(5*time.Minute, 8*time.Minute) // no state changes, so only a running outage causes saves
+				r.kill()
 				r.pause(time.Minute, 2*time.Minute)
 				for _, address := range agreementServers {
 					if r.dead[address] {
@@ -117,8 +119,7 @@ func (r *agreementRun) step() {
 		r.T.Log(time.Now(), "restart")
 		r.interrupt(m.End, 0)
 	case 1:
-		r.T.Log(time.Now(), "kill")
-		r.interrupt(m.Kill, unsavedHistory+probingDelay)
+		r.kill()
 	case 2:
 		name := []string{"www.lb.test", "shop.lb.test"}[r.rng.IntN(2)]
 		endpoint := name + "/" + agreementNames[name][r.rng.IntN(2)]
@@ -134,6 +135,11 @@ func (r *agreementRun) step() {
 	default:
 		r.toggle(server())
 	}
+}
+
+func (r *agreementRun) kill() {
+	r.T.Log(time.Now(), "kill")
+	r.interrupt(r.Nodes[0].Kill, unsavedHistory+probingDelay)
 }
 
 // interrupt stops the node for a while. The history may lack the time from lost before the stop.
