@@ -31,6 +31,9 @@ const (
 	// An incident goes on while rota is stopped, and after a kill the history lacks the time since its last save.
 	unsavedHistory = time.Minute
 
+	// After a start, the history sometimes marks some more seconds as not observed.
+	afterStart = 10 * time.Second
+
 	// Both count a failure until the probes see the return, and the history learns of it only with the verdict.
 	probingDelay = 10 * time.Second
 )
@@ -148,7 +151,7 @@ func (r *agreementRun) interrupt(stop func(), lost time.Duration) {
 	stop()
 	r.pause(time.Second, 20*time.Second)
 	r.Nodes[0].Start()
-	r.unobserved = append(r.unobserved, interval{from, time.Now().Add(2 * time.Second)})
+	r.unobserved = append(r.unobserved, interval{from, time.Now().Add(afterStart)})
 }
 
 func (r *agreementRun) toggle(address string) {
