@@ -213,6 +213,18 @@ func (p *episode) observeUndone(faults status.Faults) {
 	}
 }
 
+// harmBegan returns since when clients fail, if a look is the first to see that. If an endpoint has just failed, they have
+// failed since its first failed probe, as in the availability.
+func harmBegan(faults status.Faults, now time.Time) time.Time {
+	began := now
+	for _, f := range faults.Endpoints() {
+		if now.Sub(f.Since) < endsWithFailover && f.Harm() != "" {
+			began = earlier(began, f.FirstFailedProbe())
+		}
+	}
+	return began
+}
+
 // observeHarm notes whether clients fail. lastLook is zero if this process has had none. mayEnd is false on a node that may not know why they did.
 func (p *episode) observeHarm(now, lastLook time.Time, faults status.Faults, mayEnd bool) {
 	for _, f := range faults {
@@ -220,7 +232,7 @@ func (p *episode) observeHarm(now, lastLook time.Time, faults status.Faults, may
 			if f.IsFrozenElsewhere() && p.Harm.From.IsZero() && p.affectedUntil().IsZero() {
 				p.Calm = stamp(now).Sub(p.began())
 			} else {
-				p.affectAgain(now)
+				p.affectAgain(harmBegan(faults, now))
 			}
 			p.Harm.note(now, text)
 			if since := f.CutOffSince(); !since.IsZero() {

@@ -25,9 +25,6 @@ const (
 	// in whole seconds.
 	slackPerFailure = agreementTTL/2 + 2*time.Second
 
-	// If a second server fails during an incident, the journal counts from the verdict, and not from the first probe.
-	confirmation = 5 * time.Second
-
 	// An incident goes on while rota is stopped, and after a kill the history lacks the time since its last save.
 	unsavedHistory = time.Minute
 
@@ -181,10 +178,6 @@ func (r *agreementRun) compare(name string) {
 		failures = slices.Concat(failures, r.failures[address])
 	}
 	slack := time.Duration(len(failures)) * slackPerFailure
-	var uncounted time.Duration
-	if len(agreementNames[name]) > 1 {
-		uncounted = time.Duration(len(failures)) * confirmation
-	}
 	for _, gap := range r.unobserved {
 		var duringFailures time.Duration
 		for _, failure := range failures {
@@ -195,7 +188,7 @@ func (r *agreementRun) compare(name string) {
 	lost := lossesOf(m, name)[0]
 	figures := fmt.Sprintf("%s has lost %v, and its incidents have %v; the slack is %v, and up to %v are not observed",
 		name, lost, affected, slack, unobserved)
-	if lost > affected+slack+uncounted || lost < affected-slack-unobserved {
+	if lost > affected+slack || lost < affected-slack-unobserved {
 		r.T.Errorf("%s:\n%s", figures, m.Incidents("?service="+name))
 		return
 	}
