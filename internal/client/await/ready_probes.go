@@ -78,7 +78,9 @@ func (p *Probes) Ask(ctx context.Context, endpoints []status.EndpointView) error
 	})
 	for i, e := range due {
 		if i > 0 {
-			if err := clock.Pause(ctx, min(probePause, pausesPerRound/time.Duration(len(due))), nil); err != nil {
+			// All endpoints count, because after a reboot they become due in several calls, as their verdicts return.
+			pause := min(probePause, pausesPerRound/time.Duration(len(endpoints)))
+			if err := clock.Pause(ctx, pause, nil); err != nil {
 				return err
 			}
 		}
