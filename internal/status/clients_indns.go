@@ -117,7 +117,8 @@ func (v *View) Delivery(svc *rota.Service) Delivery {
 	for _, o := range v.outlets(svc) {
 		differs := func(m selection.Candidate) bool { return o.hasRecordOf(&m) != isAnswered(sel, &m) }
 		if isWrittenByLeader := o.publisher != rota.Embedded && o.lags == "" && !v.ReadsDNS(o.publisher); isWrittenByLeader {
-			continue // without the leader's facts, no obstacle is known
+			obstacles = append(obstacles, v.obstaclesAtLeader(svc, o.publisher)...)
+			continue
 		}
 		if o.known && !slices.ContainsFunc(sel.Candidates(), differs) {
 			continue
@@ -131,6 +132,18 @@ func (v *View) Delivery(svc *rota.Service) Delivery {
 	}
 	out.Obstacle = text.Clean(strings.Join(humanize.Distinct(obstacles), ", and "))
 	out.Written = out.Obstacle == "" && v.isWritten(svc)
+	return out
+}
+
+// obstaclesAtLeader returns why the leader cannot write the zone of a service, as far as it has told this node.
+func (v *View) obstaclesAtLeader(svc *rota.Service, publisher string) (out []string) {
+	for _, t := range v.failedWrites {
+		zones := failingZones(t)
+		hasService := func(zone string) bool { return svc.Name.In(rota.Name(zone + ".")) }
+		if t.Facts.Publisher == publisher && (len(zones) == 0 || slices.ContainsFunc(zones, hasService)) {
+			out = append(out, "on the leader, "+cannotWrite(publisher, "", t.Facts.Reason))
+		}
+	}
 	return out
 }
 
