@@ -141,6 +141,9 @@ func (d *Drains) stops(ctx context.Context, v *status.View, groups ...[]rota.End
 	open := make([][]takenOut, len(groups)) // empty where the node's memory has the result
 	for i, ids := range withSameServers(v.State, groups) {
 		open[i], out[i] = endpointsToAsk(v, ids)
+		if n := fallbacksTo(v.State, ids); n > 0 {
+			open[i], out[i] = nil, progress.Stop{InUse: out[i].InUse + n}
+		}
 	}
 	unasked := "sign in, so that rota asks the name servers"
 	if mayCauseQueries(ctx) {

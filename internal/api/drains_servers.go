@@ -70,3 +70,22 @@ func withSameServers(st *state.State, groups [][]rota.EndpointID) [][]rota.Endpo
 	}
 	return out
 }
+
+// fallbacksTo returns how many services now send their clients to the host name of some endpoints, as their fallback.
+func fallbacksTo(st *state.State, ids []rota.EndpointID) (n int) {
+	hosts := map[rota.Name]bool{}
+	for _, id := range ids {
+		if e := endpointOf(st, id); e != nil && e.Name != "" {
+			hosts[e.Name] = true
+		}
+	}
+	if len(hosts) == 0 {
+		return 0
+	}
+	for svc := range st.ServiceList().All() {
+		if hosts[svc.Safety.Fallback] && st.Records(svc.Name).Alias() == svc.Safety.Fallback {
+			n++
+		}
+	}
+	return n
+}

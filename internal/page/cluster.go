@@ -325,6 +325,7 @@ func (s *Site) thaw(r *http.Request) (impact, error) {
 // release lets a publisher write the held changes that the page has shown. If none are held any more, it gives no
 // instruction, because that would also let later changes of the same names pass the safety limit.
 func (s *Site) release(r *http.Request) (impact, error) {
+	s.api.Reader.AskLeader(r.Context())
 	publishers, err := s.api.Reader.Publishers(r.Context(), nil)
 	if err != nil {
 		return impact{}, err
@@ -334,7 +335,7 @@ func (s *Site) release(r *http.Request) (impact, error) {
 	i := slices.IndexFunc(now.Held, func(h heldRow) bool { return h.isNamedBy(r) })
 	switch {
 	case i < 0 && now.Standby:
-		const why = "Nothing was changed, because this node no longer leads. Open the page of the leader."
+		const why = "Nothing was changed, because this node no longer leads, or cannot reach the leader. Open the page of the leader."
 		return impact{}, formError{http.StatusConflict, why}
 	case i < 0:
 		return impact{Text: "These changes are no longer held."}, nil

@@ -60,6 +60,7 @@ type impact struct {
 	answers []string
 
 	hasFailure bool // a failure affects the answers
+	staysTrue  bool // later changes of the page do not outdate the text
 }
 
 // warn adds sentences about clients that do not get what the reader intends.
@@ -166,6 +167,7 @@ func (s *Site) confirm(r *http.Request, op operation, preview *outcome) (impact,
 	}
 	if unseenTerms(r, done.terms) > 0 {
 		done.Text, done.trouble = "The action had an effect that the preview did not show. "+done.Text, true
+		done.staysTrue = true
 	}
 	return done, err
 }

@@ -28,7 +28,7 @@ type reply struct {
 // page is updated.
 func (s *Site) redirectToReply(w http.ResponseWriter, r *http.Request, done impact) {
 	at := s.now().In(zoneOf(r)).Format("15:04:05 MST")
-	result := &notice{Bad: done.trouble, Text: at + ": " + strings.TrimSpace(done.Text), IsSnapshot: true}
+	result := &notice{Bad: done.trouble, Text: at + ": " + strings.TrimSpace(done.Text), IsSnapshot: !done.staysTrue}
 	s.redirect(w, r, replyParameter, reply{notice: result})
 }
 

@@ -13,7 +13,7 @@ type Urgency int
 // The values of Urgency. The zero value means that nobody has judged the situation.
 const (
 	UrgencyNone    Urgency = iota + 1 // clients are served, and rota handles what is broken
-	UrgencySoon                       // clients are served, but the next failure may hit them
+	UrgencySoon                       // clients are served, but rota cannot handle the fault by itself
 	UrgencyUnknown                    // rota cannot tell whether clients are served
 	UrgencyNow                        // clients fail
 )

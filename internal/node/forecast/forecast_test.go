@@ -81,7 +81,7 @@ services: {www.example.org: {endpoints: [192.0.2.1, 192.0.2.2], publish: bind, c
 	for zone, counts := range map[rota.Name]bool{"example.org.": true, "example.net.": false} {
 		zones := []status.PublishedZone{{Zone: zone, State: status.ZoneInStep, MinTTL: 3600}}
 		p := Present{
-			Now: o.Now(), Config: cfg, Leads: true, Members: []cluster.Member{{Name: "a", Voter: true}},
+			Now: o.Now(), Config: cfg, HasLeaderFacts: true, Members: []cluster.Member{{Name: "a", Voter: true}},
 			Publishers: []status.PublisherStatus{{Publisher: "bind", Zones: zones}},
 		}
 		question := api.Question{State: o.State(), Steps: []string{"down 192.0.2.1"}, CheckTarget: func(string) error { return nil }}

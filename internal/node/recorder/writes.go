@@ -119,9 +119,11 @@ func (w leaderWrites) compare(now, before servedAnswers, svc *rota.Service) {
 		known.isWanted = slices.EqualFunc(known.sets, byStateAlone, rota.RRset.Equal)
 		if wanted, _ := now.wantedRecords(svc, publisher, known.sets); needsWrite(known.sets, wanted) {
 			known.dueSince = cmp.Or(known.dueSince, now.view.Now)
-		} else {
-			known.dueSince = time.Time{}
+			continue
 		}
+		// An outage has ended without the events of its writes, which a standby under a Lease may miss.
+		lacksEvents := !known.dueSince.IsZero() && now.view.Now.Sub(known.dueSince) > problem.PassingFor
+		known.isMissed, known.dueSince = known.isMissed || lacksEvents, time.Time{}
 	}
 }
 
