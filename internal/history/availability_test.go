@@ -76,7 +76,7 @@ func TestAvailability(t *testing.T) {
 			restartUnderDrain(s)
 			s.answer(Down, 0)
 		}, 0, 900, 2000},
-		{"a server returns soon after a maintenance without probes", 0, func(s *testStore) {
+		{"a server returns soon after a maintenance in which no probe saw it fail", 0, func(s *testStore) {
 			s.answer(None, 0, drained)
 			s.wait(100 * second)
 			s.answer(None, 0)

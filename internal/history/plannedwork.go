@@ -22,7 +22,7 @@ func (e *endpointAccount) isExcused(until uint32) bool {
 
 // nextPlan returns the plan of an endpoint after a change. An order excuses no failure that has begun before it, because
 // draining a crashed server would otherwise improve its figure. An endpoint without a verdict has a plan too, because a
-// maintenance stops the probes, so its failure may be found only after the order.
+// maintenance slows the probes, so its failure may be found only after the order.
 func (e *endpointAccount) nextPlan(next Answered, isAnswered bool, at uint32) plan {
 	if next.Health == Up {
 		return unplanned

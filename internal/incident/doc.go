@@ -4,7 +4,7 @@
 // # Files
 //
 //   - What is remembered: journal.go, entry.go, rows.go
-//   - From moments to entries: observe.go, durations.go, episode.go, events.go, observerows.go
+//   - From moments to entries: observe.go, durations.go, episode.go, events.go, observerows.go, planned.go
 //   - Between nodes, and over a restart: exchange.go
-//   - What people read: report.go, find.go, impacts.go, limited.go, tally.go
+//   - What people read: report.go, report_name.go, find.go, impacts.go, limited.go, tally.go
 package incident

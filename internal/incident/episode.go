@@ -29,8 +29,8 @@ type episode struct {
 	AtMost  bool          `json:"at_most,omitempty"`    // its harm may have begun later than the times say
 	CutOff  time.Duration `json:"cut_off_ns,omitempty"` // the part of its harm in which the node reached nobody, and so could not see clients fail
 
-	IsFailback bool `json:"failback,omitempty"`   // of a row: see notePlannedFailback
-	Unexamined bool `json:"unexamined,omitempty"` // of a row: it is only known that the service had a failed endpoint
+	Failback   time.Time `json:"failback,omitzero"`    // of a row: see notePlannedFailback
+	Unexamined bool      `json:"unexamined,omitempty"` // of a row: it is only known that the service had a failed endpoint
 
 	Ended     time.Time `json:"ended,omitzero"`
 	EndText   string    `json:"end_text,omitempty"`
@@ -267,7 +267,7 @@ func (p *episode) merge(o *episode) {
 	p.Down, p.Back = earlier(p.Down, o.Down), cmp.Or(p.Back, o.Back)
 	p.Calm, p.AtLeast = max(p.Calm, o.Calm), p.AtLeast || o.AtLeast
 	p.CutOff, p.AtMost = max(p.CutOff, o.CutOff), p.AtMost || o.AtMost
-	p.IsFailback = p.IsFailback || o.IsFailback
+	p.Failback = later(p.Failback, o.Failback)
 	p.Failover.merge(o.Failover)
 	from := earlier(p.Harm.From, o.Harm.From)
 	if p.Harm.From.IsZero() || !p.Harm.lasts() && later(o.Harm.From, o.Harm.Until).After(p.Harm.Until) {

@@ -284,7 +284,7 @@ func TestTimeWithWorkingAnswersIsNoImpact(t *testing.T) {
 				n.fail(5*time.Minute, second)
 				n.repair(time.Minute, second)
 			}
-			n.want(1, "affected for at least 2m4s:", "affected again")
+			n.want(1, "affected for at least 2m12s:", "affected again")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

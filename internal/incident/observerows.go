@@ -82,6 +82,7 @@ func (m *moment) followRow(e *entry, past *result, h status.Hit, lastLook time.T
 	}
 	if len(h.Faults) > 0 {
 		m.observeEpisode(p, h.Faults, nil, e.previousEnd(), lastLook)
+		p.forgetFailbackIfFailed(h.Faults)
 		*p = p.withoutTexts()
 	}
 	x.addReason(h.Cause)

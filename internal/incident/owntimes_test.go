@@ -234,6 +234,10 @@ func TestPlannedFailback(t *testing.T) {
 			n.wait(time.Second)
 			n.want(1, c.want...)
 			statustest.Mentions(t, n.incidentsOf(main.names[0])[0].Text(), c.want...)
+
+			n.setHosts(time.Minute, true, main)
+			n.wait(time.Minute)
+			statustest.Mentions(t, n.incidentsOf(main.names[0])[0].Text(), "failed (incident", "!Planned")
 		})
 	}
 }
@@ -264,5 +268,22 @@ func TestMajorityOverrulesNodeThatWasCutOff(t *testing.T) {
 			}
 			statustest.Mentions(t, x[0].Title+" "+x[0].Impacts[0].FailedText()+" ", c.want...)
 		})
+	}
+}
+
+// A pager must not call somebody again for each host while a site dies.
+func TestHostsThatTakeNamesFromOneSiteShareTheirAlert(t *testing.T) {
+	n := newNight(t)
+	hosts := n.withSites(rota.Policy{}, map[string][]int{"ams": {3, 2, 1}, "lon": {4, 1}})
+	for _, h := range []*siteHost{hosts[0], hosts[1], hosts[3]} {
+		n.setHosts(65*time.Second, true, h)
+	}
+	causes := map[string]int{} // 0: there is no such finding
+	for _, f := range n.Sources.View().Findings() {
+		causes[f.Subject] = 1 + f.Incident()
+	}
+	ams1, ams2, lon := causes["10.0.0.1 in 3 services"], causes["10.0.0.2 in 2 services"], causes["10.0.0.4 in 4 services"]
+	if ams1 == 0 || ams1 != ams2 || lon == 0 || lon == ams1 {
+		t.Errorf("the causes are %v", causes)
 	}
 }

@@ -18,8 +18,13 @@ type pastLook struct {
 	at    time.Time
 }
 
+// hadOrderFor reports whether an endpoint was drained or in maintenance. A forced verdict announces no planned work.
 func (l pastLook) hadOrderFor(id rota.EndpointID) bool {
-	return l.state != nil && l.state.IsActive(l.state.Override(id), l.at)
+	if l.state == nil {
+		return false
+	}
+	o := l.state.Override(id)
+	return l.state.IsActive(o, l.at) && o.Action.IsAbsence()
 }
 
 // release is a look at which orders have ended while their endpoints were down.
@@ -72,14 +77,22 @@ func (e *entry) notePlannedFailback(x *state.Event) {
 		}
 		if marked[r.result] == nil {
 			marked[r.result] = new(*r.result)
-			marked[r.result].Episode.IsFailback = true
+			marked[r.result].Episode.Failback = stamp(x.At)
 		}
 		r.result = marked[r.result]
 	}
 }
 
+// forgetFailbackIfFailed takes back the mark of a planned failback if a server has failed after it.
+func (p *episode) forgetFailbackIfFailed(faults status.Faults) {
+	isLater := func(f *status.Fault) bool { return f.IsEndpoint() && stamp(f.Since).After(p.Failback) }
+	if !p.Failback.IsZero() && slices.ContainsFunc(faults, isLater) {
+		p.Failback = time.Time{}
+	}
+}
+
 // isPlanned reports whether a planned failback is all that has happened to a service.
-func (r row) isPlanned() bool { return r.Episode.IsFailback && r.Episode.Number == 1 }
+func (r row) isPlanned() bool { return !r.Episode.Failback.IsZero() && r.Episode.Number == 1 }
 
 // callPlanned replaces the title and the cause of a report if it is only about planned failbacks.
 func (x *Incident) callPlanned(about rows) {

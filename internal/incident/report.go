@@ -57,7 +57,7 @@ type Incident struct {
 	ServiceCount int      `json:"service_count"`
 	AtLeast      bool     `json:"at_least,omitempty" doc:"There may be more services than service_count."`
 
-	Began     time.Time     `json:"began" doc:"The first failed probe; if that is not known, when rota found the problem. If the request names a service, all times are those of that service."`
+	Began     time.Time     `json:"began" doc:"The first failed probe; if that is not known, when rota found the problem. If the request names a service, began, ended, the durations and the number of failures are those of that service."`
 	Ended     time.Time     `json:"ended,omitzero" doc:"Absent: it lasts."`
 	EndUnseen bool          `json:"end_unseen,omitempty" doc:"It may have ended earlier, during a restart or a change of leader."`
 	Duration  time.Duration `json:"duration_ns" doc:"Until its end, or until now."`

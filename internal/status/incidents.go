@@ -57,7 +57,7 @@ func (in *situation) isFault(f Finding) bool {
 	if len(f.crashing) > 0 { // the crashes themselves are the faults
 		return false
 	}
-	if f.Kind == problem.KindFailback { // the wait is part of the failover, whose incident says when the clients are back
+	if f.Kind == problem.KindFailback { // the wait is part of the failover, which has its incident
 		return false
 	}
 	return f.Kind != problem.KindWarmup && f.Level != problem.LevelNote && !in.isOnlyReminder(&f) || len(f.undone) > 0

@@ -82,7 +82,8 @@ type Finding struct {
 // Urgent reports whether people must know of it at once, although most problems of its kind can wait.
 func (f *Finding) Urgent() bool { return f.FailedOver || f.Escalated() }
 
-// Incident returns a number that the findings of one moment have in common if they have the same cause. It is negative if that is not known.
+// Incident returns a number that the findings of one moment have in common if one alert is enough for them: see
+// alertNumbers. It is negative if that is not known.
 func (f *Finding) Incident() int {
 	if f.incident == nil {
 		return -1
@@ -198,15 +199,8 @@ func (v *View) Findings() []Finding {
 	in := v.situation()
 	classes := in.classes()
 	found := slices.Concat(in.problems(classes), in.heldFailovers(classes), in.expiredCertificates())
-	incidents := sync.OnceValue(func() map[*Finding]int { // it looks at each failing endpoint, and is only needed for a message
-		out := map[*Finding]int{}
-		for i, symptoms := range in.byCause(found) {
-			for _, s := range symptoms {
-				out[s.Finding] = i
-			}
-		}
-		return out
-	})
+	// This looks at each failing endpoint, and is only needed for a message.
+	incidents := sync.OnceValue(func() map[*Finding]int { return alertNumbers(in.byCause(found)) })
 	for i := range found {
 		f := &found[i]
 		f.state, f.incident = v.State, func() int { return incidents()[f] }

@@ -179,6 +179,32 @@ func (in *situation) byCause(found []Finding) [][]symptom {
 	return slices.DeleteFunc(out, func(s []symptom) bool { return s == nil })
 }
 
+// alertNumbers gives findings the same number if they have the same cause, or if their services have left the same sites.
+// Hosts that fail one after another may be a site that is dying, and a pager must not call somebody for each of them.
+func alertNumbers(causes [][]symptom) map[*Finding]int {
+	sets, firstBySites := newDisjointSets(len(causes)), map[string]int{}
+	for i, symptoms := range causes {
+		for _, s := range symptoms {
+			if s.group == nil || !s.group.hasLeftSites() {
+				continue
+			}
+			first := &s.group.services[0]
+			sites := strings.Join(selection.LostSitesOf(first.Service, first.sel), " ")
+			if _, isKnown := firstBySites[sites]; !isKnown {
+				firstBySites[sites] = i
+			}
+			sets.join(i, firstBySites[sites])
+		}
+	}
+	numbers := map[*Finding]int{}
+	for i, symptoms := range causes {
+		for _, s := range symptoms {
+			numbers[s.Finding] = sets.find(i)
+		}
+	}
+	return numbers
+}
+
 // disjointSets is a union-find structure in which the lowest element stands for its set.
 type disjointSets []int
 

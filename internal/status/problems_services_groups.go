@@ -71,7 +71,7 @@ func (t *serviceTrouble) cause(kind problem.Kind, sitesHaveFailed bool) string {
 	case len(t.failing) > 0:
 		slices.Sort(t.seen)
 		cause := string(kind) + t.panicked.who + " " + selection.PanicKey(t.Service, t.panicked.sel) + strings.Join(t.seen, ", ")
-		cause += strings.Join(t.served.Drained, " ")
+		cause += fmt.Sprint(t.served.Drained, t.hasLeftSites(kind))
 		if t.sel.LostFamily() != "" {
 			cause += lostFamilyText(t.sel)
 		}

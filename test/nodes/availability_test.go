@@ -106,7 +106,7 @@ func lossesOf(m *nodetest.Node, name string) (out []time.Duration) {
 }
 
 func TestPlannedWorkCostsNoAvailability(t *testing.T) {
-	// This name keeps the probes running, which a maintenance would stop.
+	// This name keeps the probes at their usual interval, which a maintenance would lengthen.
 	const neighbor = `  other.lb.test: {endpoints: [192.0.2.1, 192.0.2.2], check: "tcp://{}:80", publish: dns}
 `
 	modes := testhelp.Size("alone", "alone three")
