@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
@@ -212,6 +213,26 @@ func TestStrictFailbackHappensAtOnceOrIsRefused(t *testing.T) {
 		db.Must(err)
 		time.Sleep(2 * time.Second)
 		db.wantClientsAt(fraServer)
+	})
+}
+
+func TestSwitchoverIsRecordedAsPlannedFailback(t *testing.T) {
+	withDatabase(t, 1, asInTheGuide, func(t *testing.T, db database) {
+		db.failOver()
+		db.set(fraServer, replica, 16*time.Minute) // The incident of the failover takes no further faults.
+		db.set(stoServer, stopped, 0)
+		db.set(fraServer, primary, 0)
+		_, err := db.failBack(databaseName)
+		db.Must(err)
+		db.set(stoServer, replica, time.Minute)
+
+		var list api.List[incident.Incident]
+		db.Must(db.node.Request("GET incidents?service="+databaseName, nil, &list))
+		var titles []string
+		for _, x := range list.Items {
+			titles = append(titles, x.Title)
+		}
+		statustest.Mentions(t, strings.Join(titles, "\n"), "Planned failback of "+databaseName, "!"+stoServer)
 	})
 }
 
