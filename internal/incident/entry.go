@@ -39,7 +39,7 @@ type entry struct {
 	// HasOwnTimes is false if a01eecf3 or an earlier release has opened the entry. People may have quoted its report, so
 	// each of its names keeps the times of the whole incident.
 	HasOwnTimes bool `json:"own_times,omitempty"`
-	// SeenAlone is when a node last saw failed endpoints of this incident while it decided alone.
+	// SeenAlone is when a node last saw failed endpoints of this incident without its cluster.
 	SeenAlone time.Time `json:"seen_alone,omitzero"`
 
 	// Dropped says that the journal may lack other incidents that ended up to this time. It is a part of an entry, so

@@ -144,7 +144,9 @@ func (p *episode) observeFailover(v *status.View, faults status.Faults, services
 	if isComplete := !x.Visible.IsZero() && out <= x.Out && !p.Harm.lasts(); !isComplete { // later answers have no failed address
 		x.noteCaching(faults)
 	}
-	if out > x.Out || x.Unused && !failedFrom(faults, x.Last).IsZero() {
+	// A removal from before the episode is not its failover: a server may have failed, been drained, and be down still.
+	wasUsedAfterAll := x.Unused && !failedFrom(faults, later(x.Last, p.began())).IsZero()
+	if out > x.Out || wasUsedAfterAll {
 		p.affectAgain(failedFrom(faults, x.Last))
 		x.Out, x.Unused = max(x.Out, out), x.First.IsZero()
 		before := x.Last
@@ -341,8 +343,8 @@ func (p *episode) affectedUntil() time.Time {
 // affectAgain notes that clients had working answers until a time. Call it before the new harm or failover is noted.
 func (p *episode) affectAgain(at time.Time) {
 	x, from := &p.Failover, p.affectedUntil()
-	if from.IsZero() && x.Unused {
-		from = p.began()
+	if !from.IsZero() || x.Unused {
+		from = later(from, p.began())
 	}
 	// Before the first harm, a short gap is part of one failure, as when the hosts of a site fail one by one. After a harm
 	// it is real, as between the crashes of the last server.

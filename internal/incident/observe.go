@@ -258,7 +258,7 @@ func (m *moment) update(e *entry, faults status.Faults) {
 	m.updateMembers(e, faults, returned)
 	m.observeEpisode(p, faults, e.Services, e.previousEnd(), e.seen)
 	e.Sites, e.seen = firstNames(e.Sites, faults.LostSites()), m.view.Now
-	if slices.ContainsFunc(faults.Endpoints(), (*status.Fault).IsSeenAlone) {
+	if slices.ContainsFunc(faults.Endpoints(), (*status.Fault).IsSeenWithoutCluster) {
 		e.SeenAlone = stamp(m.view.Now)
 	}
 	e.describe(faults)

@@ -114,6 +114,10 @@ func (f *Fault) IsEndpoint() bool { return f.endpoint != nil }
 // IsSeenAlone reports whether this node decides alone, so that the cluster may have no verdict on the fault.
 func (f *Fault) IsSeenAlone() bool { return f.in.view.alone }
 
+// IsSeenWithoutCluster reports whether this node has only its own probes for the fault, because the cluster's decisions
+// do not reach it. That is so also for a node that does not decide alone.
+func (f *Fault) IsSeenWithoutCluster() bool { return f.in.view.alone || f.in.view.undecided != "" }
+
 // CutOffSince returns since when this node reaches neither its endpoints nor a receiver, or zero. The failure of an
 // endpoint then says nothing about clients.
 func (f *Fault) CutOffSince() time.Time {

@@ -412,6 +412,9 @@ func (in *situation) failureOf(f *Finding) Failure {
 	}
 	clause := serversAre(serverTexts(first.failing), "down")
 	var p problem.Problem
+	if n := len(g.distinct((*serviceTrouble).failingAddresses)); n > len(first.failing) {
+		p.AddText(areCount(n) + " down.")
+	}
 	addSights(&p, in.view.sights(first.Name, first.failing))
 	in.addRepeated(&p, first.failing)
 	if g.lostSite {

@@ -93,6 +93,29 @@ func TestIncidentOfANodeThatDecidesAlone(t *testing.T) {
 	})
 }
 
+// The cut-off leader sees all servers fail. With a publisher for the name, it does not decide alone.
+func TestNodeThatWasCutOffAddsNoFailures(t *testing.T) {
+	testhelp.Long(t)
+	const text = `services:
+  www.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: bind}
+`
+	nodetest.InModes(t, "three", text, func(t *testing.T, c *nodetest.Cluster, _ *nodetest.Node) {
+		cutOff := c.Leader()
+		cutOff.LoseUplink()
+		time.Sleep(time.Minute)
+		c.SetStatus(rota.Down, nodetest.MainSite)
+		time.Sleep(time.Minute)
+		c.SetStatus(rota.Up, nodetest.MainSite)
+		time.Sleep(time.Minute)
+		cutOff.Reconnect()
+		time.Sleep(time.Minute)
+		for _, m := range c.Nodes {
+			got := m.Incidents("?service=www.example.test")
+			statustest.Mentions(t, got, nodetest.MainSite+" failed (", "until the failover", "!192.0.2.2 failed", "!Duration: 2m")
+		}
+	})
+}
+
 func TestDamagedFileOfIncidents(t *testing.T) {
 	nodetest.InModes(t, "alone", onlyWWW, func(t *testing.T, c *nodetest.Cluster, m *nodetest.Node) {
 		path := filepath.Join(m.Dir, fileOfIncidents)
