@@ -73,7 +73,11 @@ func TestInitChoices(t *testing.T) {
 		{"www.example.org --endpoint 127.0.0.2 127.0.0.3", "-", exitcode.Usage, "before each address", ""},
 		{"www.example.org --endpoint 127.0.0.2:80", "-", exitcode.Usage, "not the IP address", ""},
 		{"www.example.org --provider route53", "-", exitcode.Usage, "providers.md", ""},
-		{"*.example.org --endpoint 127.0.0.2 " + signed, "-", exitcode.Failed, "host: www.example.org", ""},
+		{"*.example.org --endpoint 127.0.0.2 " + signed, "-", 0, "cannot ask for a wildcard", "check: {type: https, host: rota-check.example.org}"},
+		{
+			`*.example.org www.example.org --endpoint 127.0.0.2 --check {"type":"https","host":"a.example.org"} ` + signed, "-", 0,
+			"Only the wildcard is checked as a.example.org", `"host":"www.example.org"`,
+		},
 		{`*.example.org --endpoint 127.0.0.2 --check {"type":"https","host":"a.example.org"} ` + signed, "-", 0, "is up", `check: {"type"`},
 		{"www.example.org --check https://{}/old " + signed, "-", 0, "is only a redirect at 127.0.0.2, to https://www.example.org/new", "check: https://{}/old"},
 		{"www.example.org --check htps://{}/ " + signed, "-", exitcode.Usage, "--check htps://{}/", ""},

@@ -31,6 +31,8 @@ type Site struct {
 
 	Proxied bool // clients reach it through the proxy of Cloudflare
 
+	Wildcards []rota.Name // among all names of the command
+
 	// SameServers reports whether another host name leads to the servers of the service.
 	SameServers func(rota.Name) bool
 }
@@ -97,6 +99,10 @@ func choiceOf(t Trial) Choice {
 // GivenCheck returns the check that the user has named, whatever it finds. If clients use an alias of the service, a
 // URL is rewritten to ask for that alias.
 func GivenCheck(site Site, check string) (Choice, error) {
+	if isWildcard(site.Host) {
+		return givenWildcardCheck(site, check)
+	}
+	check, notes := site.withOwnHost(check)
 	u, err := url.Parse(strings.Replace(check, "://{}", "://address", 1))
 	isPage := err == nil && isWeb(u.Scheme) && u.Hostname() == "address" && u.User == nil
 	var p page
@@ -124,6 +130,7 @@ func GivenCheck(site Site, check string) (Choice, error) {
 		const note = "The check asks for %s, but clients ask for %s. If these are different sites, add `host: %[2]s` to the check."
 		c.Notes = append(c.Notes, fmt.Sprintf(note, t.Host, site.Host.Short()))
 	}
+	c.Notes = append(c.Notes, notes...)
 	return c, err
 }
 
@@ -132,8 +139,8 @@ func isWeb(scheme string) bool { return scheme == "http" || scheme == "https" }
 // ChooseCheck looks for the page that clients get, by https and http. An open port or a redirect is not enough: a
 // proxy has both while its application is dead. With an error, the notes may still say what helps.
 func ChooseCheck(site Site) (Choice, error) {
-	if site.Host.Label() == "*" {
-		return Choice{}, fmt.Errorf("a check cannot request a wildcard name: name a host that clients use, with --check '{type: https, host: www.%s}'", site.Host.Parent().Short())
+	if isWildcard(site.Host) {
+		return chooseWildcardCheck(site)
 	}
 	s := search{Site: site, visited: map[string]visit{}}
 	secure := s.visit(site.page(site.Host, "https", "", "/"))

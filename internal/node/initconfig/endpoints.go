@@ -59,7 +59,7 @@ func (r *run) chooseEndpoints(ctx context.Context, s *firststeps.Service, w want
 	}
 	s.Proxied = w.proxied
 	site := firststeps.Site{
-		Name: s.Name, Host: w.asked, Try: try, Proxied: w.proxied,
+		Name: s.Name, Host: w.asked, Try: try, Proxied: w.proxied, Wildcards: r.wildcards(),
 		SameServers: func(host rota.Name) bool { return r.sameServers(ctx, host, s, w) },
 	}
 	if r.Check != "" {

@@ -46,11 +46,26 @@ func (r *run) wantedNames(ctx context.Context) ([]wantedName, error) {
 		i := slices.IndexFunc(out, func(earlier wantedName) bool { return earlier.name == w.name })
 		if i < 0 {
 			out = append(out, w)
-		} else if out[i].asked != name {
-			r.tell(name, "%s and %s fail over together. The check starts from %[1]s.", out[i].asked.Short(), name.Short())
+			continue
+		}
+		if out[i].asked.Label() == "*" { // an ordinary name is checked under its own name, in any order of the arguments
+			out[i], w = w, out[i]
+		}
+		if out[i].asked != w.asked {
+			r.tell(name, "%s and %s fail over together. The check starts from %[1]s.", out[i].asked.Short(), w.asked.Short())
 		}
 	}
 	return out, nil
+}
+
+// wildcards returns the wildcards among the arguments.
+func (r *run) wildcards() (names []rota.Name) {
+	for _, arg := range r.Names {
+		if name, err := rota.ParseName(arg); err == nil && name.Label() == "*" {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // followAliases returns the name at which the CNAME records of a name end.
