@@ -207,6 +207,9 @@ func (r *run) handleResponse(ctx context.Context, p httpRequest, a httpResponse)
 	if r.plan.searchesBody() && hasGzip(&a) {
 		a = r.unpack(a)
 	}
+	if r.plan.body != nil || r.plan.bodyNot != nil {
+		a = r.decode(a)
+	}
 	if r.plan.once {
 		r.trace.Page = string(r.secrets.redact(a.body))
 	}
@@ -234,7 +237,7 @@ func hasGzip(a *httpResponse) bool {
 
 // judgedBytes returns how many bytes of a response are searched.
 func (p *compiledCheck) judgedBytes(a httpResponse) int {
-	n := len(a.body)
+	n := len(a.body) + len(a.decoded)
 	for _, h := range p.check.ExpectHeader {
 		for _, v := range a.header.Values(h.Name) {
 			n += len(v)
@@ -354,14 +357,14 @@ func (p *compiledCheck) matchExpectations(a httpResponse) finding {
 			return down(rota.ClassHeader, "header %s does not match %q", h.Name, h.Value)
 		}
 	}
-	if p.body != nil && !p.body.Match(a.body) {
+	if p.body != nil && !a.matches(p.body) {
 		if why := a.unsearched(); why != "" {
 			return down(rota.ClassBody, "body does not match %q; rota %s", p.check.Body, why)
 		}
 		return down(rota.ClassBody, "body does not match %q", p.check.Body)
 	}
 	if p.bodyNot != nil {
-		if found := p.bodyNot.Find(a.body); found != nil {
+		if found := a.find(p.bodyNot); found != nil {
 			return down(rota.ClassBody, "body has %q, which body_not excludes", escape(found, maxCitedBody))
 		}
 	}

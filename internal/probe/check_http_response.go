@@ -38,6 +38,7 @@ type httpResponse struct {
 	header       http.Header // nil: the fields are in head, which is complete
 	head         []byte      // as received, at most maxHead bytes
 	body         []byte      // at most maxBody bytes
+	decoded      []byte      // body in UTF-8, if it declares another charset and patterns search it
 	started      bool        // at least one byte was received
 	headComplete bool        // the whole head was received
 	unsent       bool        // the request could not be sent completely
@@ -386,14 +387,11 @@ func (a *httpResponse) unsearched() string {
 	if bytes.HasPrefix(a.body, []byte{0x1f, 0x8b}) { // without a header field, or compressed twice
 		coding, isEncoded = "gzip", true
 	}
-	isUTF16 := bytes.HasPrefix(a.body, []byte{0xff, 0xfe}) || bytes.HasPrefix(a.body, []byte{0xfe, 0xff})
 	switch {
 	case len(a.body) == 0 && !a.truncated:
 		return ""
 	case isEncoded:
 		return fmt.Sprintf("could not search the body, which is compressed (%.20s); check a page that is sent uncompressed", coding)
-	case isUTF16:
-		return "could not search the body, which is in UTF-16; check a page that is sent in UTF-8"
 	case a.damaged:
 		return fmt.Sprintf("searched only the first %d bytes, because the rest of the gzip data is damaged; "+
 			"check a page that is sent uncompressed", len(a.body))

@@ -86,6 +86,7 @@ func probeExporter(ctx context.Context, r *run) finding {
 		}
 		s := *last
 		r.state.sample = &s
+		e.Remember(&r.state.rules, &j)
 	}
 	r.begin("rules")(j.All)
 	for i := range r.plan.check.Rules {

@@ -175,6 +175,39 @@ func TestExporterLacksANumber(t *testing.T) {
 }
 
 // If nobody listens on the port, the result is unknown, or down with on_error.
+func TestExporterLosesAMetric(t *testing.T) {
+	const free, full, gone = `disk_free{on="a"} 9` + "\n", `disk_free{on="a"} 1` + "\n", ""
+	const other = `disk_free{on="b"} 9` + "\n"
+	for _, c := range []struct {
+		name     string
+		pages    []string
+		vanished bool // otherwise the last probe passes
+	}{
+		{"passed, failed, vanished", []string{free, full, gone}, true},
+		{"and stays away", []string{free, full, gone, gone}, true},
+		{"and is back", []string{free, full, gone, free}, false},
+		{"and vanishes after its repair", []string{free, full, gone, free, gone}, false},
+		{"never there", []string{gone, gone}, false},
+		{"never failed", []string{free, gone}, false},
+		{"never passed", []string{full, gone}, false},
+		{"another series remains", []string{free + other, full + other, other}, false},
+	} {
+		f := newFake(t, nil)
+		check := exporterCheck(rules("disk_free", "> 5", "load1", "< 5"))
+		check.Port, check.Timeout = f.at.Port(), patient
+		p, plan, state := New(Options{}), newCheckPlan(check), &probeState{}
+		var last rota.Observation
+		for _, page := range c.pages {
+			f.page.Store(new(func() string { return page + "node_load1 1\n" }))
+			last = p.observe(t.Context(), "", f.at.Addr(), plan, state, nil).Observation
+		}
+		saysVanished := last.Status == rota.Down && strings.Contains(last.Reason, "disk_free failed, and then its metric vanished")
+		if saysVanished != c.vanished || !c.vanished && last.Status != rota.Up {
+			t.Errorf("%s: %v, %q", c.name, last.Status, last.Reason)
+		}
+	}
+}
+
 func TestExporterUnreachable(t *testing.T) { bothWays(t, testExporterUnreachable) }
 
 func testExporterUnreachable(t *testing.T) {

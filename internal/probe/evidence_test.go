@@ -118,7 +118,7 @@ func TestUnexaminedBody(t *testing.T) {
 		{name: "damaged gzip", body: damaged, coding: "gzip", want: "the rest of the gzip data is damaged"},
 		{name: "gzip that is not declared", body: gzipped(fill(limit)), want: "compressed (gzip)"},
 		{name: "brotli", body: "\x1b\x03", coding: "br", want: "body_not could not search the body, which is compressed (br)"},
-		{name: "UTF-16", body: "\xff\xfee\x00r\x00r\x00o\x00r\x00", want: "UTF-16"},
+		{name: "UTF-16", body: "\xff\xfeo\x00k\x00"},
 		{name: "redirect", location: "/login", want: "body_not searched only the redirect"},
 		{name: "malformed redirect", location: "http://[::1", want: "no usable Location"},
 	} {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/probe/exporter"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -41,8 +42,9 @@ type run struct {
 // probeState is what a probe of a target leaves for the next one. Only the probe in flight uses it, and of probes
 // that overlap only the first.
 type probeState struct {
-	sample any       // of kinds with usesPrevious
-	conn   *keptConn // a kept connection; nil: none
+	sample any              // of kinds with usesPrevious
+	rules  exporter.History // of a node_exporter check
+	conn   *keptConn        // a kept connection; nil: none
 
 	watcher      connWatcher // nil: connections cannot be watched
 	onDisconnect func()      // called when a watched connection ends

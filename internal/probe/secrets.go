@@ -231,7 +231,8 @@ func repeatsSecret(a httpResponse, secrets []secretPattern) bool {
 	if len(secrets) == 0 {
 		return false
 	}
-	if containsSecret(a.head, secrets) || containsSecret(a.body, secrets) || a.err != nil && containsSecret([]byte(a.err.Error()), secrets) {
+	isInBody := containsSecret(a.body, secrets) || containsSecret(a.decoded, secrets)
+	if isInBody || containsSecret(a.head, secrets) || a.err != nil && containsSecret([]byte(a.err.Error()), secrets) {
 		return true
 	}
 	for _, values := range a.header {

@@ -6,6 +6,6 @@
 //
 // # Files
 //
-//   - Rules: compile.go, rules.go
+//   - Rules: compile.go, rules.go, history.go
 //   - Pages: metricstext.go, sample.go, cores.go, memory.go
 package exporter

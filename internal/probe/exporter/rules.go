@@ -23,6 +23,9 @@ type Results struct {
 
 	Loads    [rule.MaxRules]float64 // by rule; of several series, the highest
 	Measured rota.RuleSet           // the rules that have one
+
+	violated rota.RuleSet
+	missing  rota.RuleSet // the rules that match no series at all
 }
 
 func appendText(to *string, format string, args ...any) {
@@ -55,7 +58,11 @@ func (e *Rules) Apply(last *Sample, now *Page) Results {
 			appendText(&j.Incomplete, "%s: %v", name, err)
 		case err != nil:
 			appendText(&j.Unusable, "%s: %v", name, err)
-			j.Invalid = j.Invalid || !errors.As(err, new(errAbsent))
+			lack, isAbsent := errors.AsType[errAbsent](err)
+			j.Invalid = j.Invalid || !isAbsent
+			if isAbsent && !lack.hasSeries {
+				j.missing |= 1 << i
+			}
 		default:
 			j.Loads[i], j.Measured = p.Load(slices.Max(values), cores), j.Measured|1<<i
 			k := max(0, slices.IndexFunc(values, func(v float64) bool { return !p.Holds(v, cores) }))
@@ -66,6 +73,7 @@ func (e *Rules) Apply(last *Sample, now *Page) Results {
 			appendText(&j.All, "%s", text)
 			if !p.Holds(values[k], cores) {
 				appendText(&j.Violated, "%s", text)
+				j.violated |= 1 << i
 			}
 		}
 	}
@@ -123,7 +131,8 @@ func (s *Sample) traffic(i int, last *Sample, gap sampleGap, own []singleMetric)
 		return nil, err
 	}
 	if speed.value <= 0 {
-		return nil, absent("the speed of the link is unknown (%g), as for virtual interfaces; remove the rule", speed.value)
+		err := fmt.Errorf("the speed of the link is unknown (%g), as for virtual interfaces; remove the rule", speed.value)
+		return nil, errAbsent{error: err, hasSeries: true}
 	}
 	if gap.err != nil {
 		return nil, gap.err

@@ -147,9 +147,12 @@ func needsSample(format string, args ...any) error {
 }
 
 // errAbsent says that the machine does not have a number. That may never change, and is no sign of a broken exporter.
-type errAbsent struct{ error }
+type errAbsent struct {
+	error
+	hasSeries bool // the page has the series, but its value means "unknown"
+}
 
-func absent(format string, args ...any) error { return errAbsent{fmt.Errorf(format, args...)} }
+func absent(format string, args ...any) error { return errAbsent{error: fmt.Errorf(format, args...)} }
 
 // clockTolerance is how much the exporter's clock may differ from ours over a time d.
 func clockTolerance(d time.Duration) time.Duration { return d/10 + 250*time.Millisecond }
