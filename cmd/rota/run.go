@@ -95,7 +95,7 @@ func runNode(ctx context.Context, path string, replace bool, stderr io.Writer, o
 	if err := membership.BecomeMember(ctx, cfg, log, how); err != nil {
 		return err
 	}
-	process := node.Process{Load: reader.Load, LoadDraft: reader.LoadDraft, Share: reader.Share, ReopenLog: logs.Reopen, LogTrouble: logs.Trouble, Hangups: signals.Hangups()}
+	process := node.Process{Load: reader.Reload, LoadDraft: reader.LoadDraft, Share: reader.Share, ReopenLog: logs.Reopen, LogTrouble: logs.Trouble, Hangups: signals.Hangups()}
 	if cfg.Cluster.Election == config.Kubernetes {
 		if process.ShutdownDelay, err = time.ParseDuration(cmp.Or(os.Getenv(shutdownDelayEnv), "0s")); err != nil {
 			return exitcode.Usagef("%s must be a time such as 10s: %v", shutdownDelayEnv, err)

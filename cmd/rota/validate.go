@@ -41,7 +41,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().BoolVar(&noSecrets, "no-secrets", false, "do not read secrets or the GeoIP database, or look for programs; use this flag to check a file that is meant for another machine")
 	c.RunE = func(_ *cobra.Command, args []string) error {
 		path := g.fileOrConfig(args)
-		o := config.Options{NoSecrets: noSecrets}
+		o := config.Options{NoSecrets: noSecrets, IsEdit: true}
 		if !noSecrets {
 			o.Program, o.User, o.UnitReads = build.FindProgram, build.UserExists, direct.UnitReads(cmp.Or(as, path))
 		}

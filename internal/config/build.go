@@ -59,7 +59,7 @@ func (b *builder) load(name string, open func(*input) (string, error)) (*Config,
 		return nil, err
 	}
 	c.Files, c.Sources, c.Warnings, c.Notes = slices.Clone(b.Paths()), b.Recorded(), b.Warnings(), b.Notes()
-	c.Skipped = b.skipped
+	c.Skipped, c.idlePatterns = b.skipped, b.idlePatterns
 	if b.o.Positions {
 		c.Positions = newPositions(root)
 	}
@@ -157,11 +157,12 @@ type input struct {
 	used      map[string]bool // see uses
 	part      *part           // whose services are being built; it keeps their warnings for the next reading
 
-	skipped []syntax.Problem // see Config.Skipped
+	skipped      []syntax.Problem        // see Config.Skipped
+	idlePatterns map[patternOwner]string // see Config.IdlePattern
 }
 
 func newInput(o Options) *input {
-	in := &input{o: o.withDefaults(), used: map[string]bool{}}
+	in := &input{o: o.withDefaults(), used: map[string]bool{}, idlePatterns: map[patternOwner]string{}}
 	in.Input = syntax.NewInput(in.o.filesystem)
 	in.WithoutLines = o.Runs
 	env := in.o.Env

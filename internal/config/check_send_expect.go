@@ -79,6 +79,7 @@ func (s *scope) judge(at *syntax.Node, c rota.Check, from []*syntax.Node) {
 		b.Warn(where("verify"), "write ca: FILE", "check %q: its %s goes to whoever answers: verify is none", c.ShownName(), credential(c.Auth))
 	}
 	b.judgeDialog(at, &c, from)
+	s.warnOfIdlePatterns(&c, from)
 	b.judgeUpgrade(&c, first(from, "header"))
 	s.plain(at, c, from)
 }

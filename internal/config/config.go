@@ -68,6 +68,8 @@ type Config struct {
 	// `rota doctor` show these warnings too.
 	Skipped []syntax.Problem
 
+	idlePatterns map[patternOwner]string // see IdlePattern
+
 	TextDigest string // of the text of the first file and the included files, wherever they lie
 
 	Positions *Positions // nil without Options.Positions
@@ -114,6 +116,7 @@ type Options struct {
 	UnitReads  func(path string, asCredential bool) bool // whether the systemd unit that will run with it can read a secret that not everybody may; nil: that is not looked at
 	Selector   func(text string) error                   // why a text is no label selector of Kubernetes; nil: that is not looked at
 	Runs       bool                                      // a node runs with it: certificates that cannot be used are warned of, since it answers without them, and warnings do not have the lines of the file, which no log shows
+	IsEdit     bool                                      // the file is checked before it takes effect: a mistake that a running node may have lived with is an error, and not a warning
 	Positions  bool                                      // fill Config.Positions
 	Now        func() time.Time                          // default time.Now
 	filesystem source.FS                                 // default: the machine's

@@ -159,6 +159,7 @@ func ParseTarget(s string) (e rota.Endpoint, port uint16, err error) {
 }
 
 // Programs write files with targets for Prometheus, so rota accepts what Prometheus does, also where it is stricter with a configuration.
+// The exception is targets in a second YAML document, which Prometheus drops in silence.
 
 // targetGroups is the form of a file with targets, that of Prometheus' file_sd.
 var targetGroups = list{of: object{name: "group", fields: []field{
@@ -182,7 +183,7 @@ func readTargets(path, text string, left *targetBudget, o Options) rota.TargetFi
 	in := newInput(o)
 	var root *syntax.Node
 	if file := syntax.NewFile(path, textfile.Normalize(text)); !file.IsEmpty() {
-		root = in.newParser(syntax.Options{Lenient: true}).Parse(file)
+		root = in.newParser(syntax.Options{Lenient: true, MainKey: "targets"}).Parse(file)
 	}
 	switch {
 	case in.Failed():

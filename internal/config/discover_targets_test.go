@@ -104,7 +104,7 @@ var filesOfPrometheus = []struct{ ext, text, want string }{
 	{"yml", "- targets: [!!python/unicode a]\n  labels: {l: !!str 1}\n", "a=1"},
 	{"yml", "- targets: [a]\n  labels:\n    l: |\n      x\n      y\n", "a=x y"},
 	{"yml", "- &g {targets: [a], labels: &l {l: yes}}\n- *g\n- {targets: [b], labels: {<<: *l}}\n", "a=yes a=yes b=yes"},
-	{"yml", "%YAML 1.1\n---\n- targets: [a]\n---\n- targets: [b]\n", "a="},
+	{"yml", "%YAML 1.1\n---\n- targets: [a]\n---\n- targets: []\n---\nmade: today\n---\n", "a="},
 	{"yml", "\xfe\xff\x00[\x00]", ""},
 }
 
@@ -151,6 +151,24 @@ func TestWrongFileIsNoEmptyList(t *testing.T) {
 			if readTargetText(ext, text).Trouble == "" {
 				t.Errorf("%q is accepted as %s", text, ext)
 			}
+		}
+	}
+}
+
+// Prometheus drops further documents in silence, and refuses the directive.
+func TestDocumentsInAFileOfTargets(t *testing.T) {
+	const refusal = "only the first document of a file may have targets"
+	for text, want := range map[string]string{
+		"- targets: [a]\n---\n- targets: [b]\n":           "t.yml:3:3: " + refusal,
+		"[]\n---\n---\n- {Targets: [b]}\n":                "t.yml:4:4: " + refusal,
+		"---\n---\n- targets: [b]\n":                      "t.yml:3:3: " + refusal,
+		"- targets: &t [a]\n---\n- targets: [b\n":         "t.yml:",
+		"%YAML 1.2\n---\n- targets: [a]\n":                "",
+		"- targets: [a]\n...\n%YAML 1.2\n---\n- targets:": "",
+	} {
+		f := readTargetText("yml", text)
+		if !strings.HasPrefix(f.Trouble, want) || (want == "") != (len(f.Targets) == 1) {
+			t.Errorf("%q: %+v, want %q", text, f, want)
 		}
 	}
 }

@@ -44,10 +44,19 @@ func (r *Reader) Share(list state.ServiceList) {
 }
 
 // Load reads the configuration.
-func (r *Reader) Load() (*Config, error) {
+func (r *Reader) Load() (*Config, error) { return r.load(r.o) }
+
+// Reload is Load for a node that already has a configuration, and so can refuse more. See Options.IsEdit.
+func (r *Reader) Reload() (*Config, error) {
+	o := r.o
+	o.IsEdit = true
+	return r.load(o)
+}
+
+func (r *Reader) load(o Options) (*Config, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c, next, err := read(r.path, r.o, r.last, func(in *input) (string, error) {
+	c, next, err := read(r.path, o, r.last, func(in *input) (string, error) {
 		text, _, err := in.Open(r.path, source.MaxSize)
 		return text, err
 	})
@@ -66,7 +75,7 @@ const DraftSuffix = ".draft.tmp"
 func (r *Reader) LoadDraft() (*Config, []string, error) {
 	o := r.o.withDefaults()
 	files := &withDrafts{FS: o.filesystem, found: map[string]bool{}}
-	o.filesystem = files
+	o.filesystem, o.IsEdit = files, true
 	c, err := Load(r.path, o)
 	return c, slices.Sorted(maps.Keys(files.found)), err
 }

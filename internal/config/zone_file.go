@@ -20,6 +20,10 @@ import (
 // staticRecords reads the records of a zone: text in the configuration, or a zone file.
 func (b *zoneBuilder) staticRecords(z *zone, n *syntax.Node) {
 	if n.Kind == syntax.Scalar {
+		if !b.reportLostRecords(z, n) {
+			z.unread = true
+			return
+		}
 		// The text of a block starts on the line below its key; how far it is indented, the first line with text tells.
 		at := func(int) syntax.Place { return n.At }
 		if n.Block {
@@ -156,8 +160,7 @@ func (r *zoneReader) reportForeign() {
 	first := skipped[0]
 	message := fmt.Sprintf("zone %s: %s is outside the zone; rota skips %s",
 		r.z.Name.Short(), first.owner().Short(), humanize.Count(len(skipped), "such record"))
-	r.b.Warn(first.at, hint, "%s", message)
-	r.b.skipped = append(r.b.skipped, first.at.ProblemWithoutLines(message, hint))
+	r.b.warnOfSkipped(first.at, hint, message)
 }
 
 // serverNames returns the targets of the zone's NS and MX records, including the names in its key `ns`.

@@ -30,7 +30,7 @@ func (n *Node) failoverFacts(st *state.State) *readiness.Facts {
 	facts := &readiness.Facts{
 		Now: n.mode.Now(), State: st, Probe: n.prober.Evidence, Frozen: n.freeze.current() != nil,
 		Election: evidence.Election(now.cfg), Nodes: []readiness.Node{self},
-		Started: n.failover.started, OldTTLs: n.oldTTLs.current(),
+		Started: n.failover.started, OldTTLs: n.oldTTLs.current(), IdlePattern: now.cfg.IdlePattern,
 	}
 	facts.OtherNodesUnknown = facts.Election == readiness.Lease // standbys try nothing, and the holder has no list of them
 	if own := n.own.Load(); own != nil && own.net != nil {

@@ -196,6 +196,12 @@ func TestInstallations(t *testing.T) {
 				return readiness.Probe{Last: rota.Observation{Status: rota.Up}, Redirect: "https://www.example.org/a", Unexamined: "a rule"}
 			}
 		})},
+		{name: "a pattern that the file has switched off", want: "not_ready partly_examined", edits: edits(func(f *readiness.Facts) {
+			f.IdlePattern = func(rota.Name, *rota.Check) string { return "body is empty" }
+		})},
+		{name: "patterns that work", want: "ready", edits: edits(func(f *readiness.Facts) {
+			f.IdlePattern = func(rota.Name, *rota.Check) string { return "" }
+		})},
 		{name: "the login of a proxy", check: follow, edits: redirectsTo("https://www.example.org/oauth2/sign_in"), want: "not_ready only_redirect"},
 
 		{name: "a node compares no pages", edits: asNode, want: "ready ?standby"},

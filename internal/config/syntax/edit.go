@@ -25,11 +25,11 @@ type document struct {
 func parseDocument(text string) (*document, error) {
 	var doc yaml.Node
 	d := &document{File: NewFile("", text)}
-	if yaml.Load([]byte(text), &doc, yaml.WithPlugin(yamlLimits{})) != nil || len(doc.Content) != 1 || doc.Content[0].Kind != yaml.MappingNode {
+	if loadYAML(text, &doc) != nil || len(doc.Content) != 1 || doc.Content[0].Kind != yaml.MappingNode {
 		return nil, errUnusualText
 	}
 	d.root = doc.Content[0]
-	if yaml.Load([]byte(text), &d.value, yaml.WithPlugin(yamlLimits{})) != nil {
+	if loadYAML(text, &d.value) != nil {
 		return nil, errUnusualText
 	}
 	return d, nil

@@ -59,7 +59,7 @@ func (p *Parser) Format(name string, text []byte) ([]byte, error) {
 // parsed returns the document of a text, or nil after a problem.
 func (p *Parser) parsed(src *File) *yaml.Node {
 	var doc yaml.Node
-	if err := yaml.Load([]byte(src.Text), &doc, yaml.WithPlugin(yamlLimits{})); err != nil {
+	if err := loadYAML(src.Text, &doc); err != nil {
 		p.yamlError(src, err)
 		return nil
 	}
@@ -83,7 +83,7 @@ func sameTree(a, b *yaml.Node) bool {
 func layout(text string) string {
 	text = strings.ReplaceAll(text, "\r\n", "\n")
 	var doc yaml.Node
-	if err := yaml.Load([]byte(text), &doc, yaml.WithPlugin(yamlLimits{})); err != nil {
+	if err := loadYAML(text, &doc); err != nil {
 		return text
 	}
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")

@@ -29,10 +29,13 @@ type Node struct {
 	Entries       []Entry // of a map, in order
 	Kind          Kind
 	Quoted        bool   // a scalar in quotes or a block
-	Block         bool   // a literal block: its text starts on the next line
+	Block         bool   // a block after | or >: its text starts on the next line
 	Bad           bool   // a problem was noted for it or for something it is made of
 	HasVariable   bool   // a variable is part of it
 	WholeVariable string // the one that is all of it; empty: none
+	EmptyVariable string // the last one in it whose value is empty; empty: none
+
+	folding folding // see Joints
 
 	SecretVariables []Variable // those whose names say that they are secret
 }

@@ -13,8 +13,8 @@ import (
 type Options struct {
 	// Env returns the value of ${NAME}. If it is nil, there are no variables.
 	Env func(name string) (string, bool)
-	// Lenient accepts what Prometheus does: YAML may have tags and further documents, and of equal keys in JSON the last
-	// counts.
+	// Lenient accepts what Prometheus does: YAML may have tags, and further documents without MainKey. Of equal keys in
+	// JSON the last counts.
 	Lenient bool
 	// PerPart has the services left out of the tree, and kept as parts of about so many. 0: they stay in the tree.
 	PerPart uint32
@@ -22,7 +22,7 @@ type Options struct {
 	StandIn func(root *Node, pattern string) string
 
 	// For messages.
-	MainKey  string                   // what an empty file lacks
+	MainKey  string                   // what an empty file lacks, and what only the first document may have
 	CheckURL func(text string) string // returns the URL that a text such as {}:443 probably stands for, or ""
 
 	// LongEntry returns how to write a plain entry of a list together with a key and its value, or "".

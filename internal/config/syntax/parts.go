@@ -140,7 +140,7 @@ func isWordByte(c byte) bool {
 // parseMap returns the map that a text is, written without braces and not indented, or nil if it is none.
 func parseMap(text string) *yaml.Node {
 	var doc yaml.Node
-	if err := yaml.Load([]byte(text), &doc, yaml.WithPlugin(yamlLimits{})); err != nil || len(doc.Content) != 1 {
+	if err := loadYAML(text, &doc); err != nil || len(doc.Content) != 1 {
 		return nil
 	}
 	root := doc.Content[0]

@@ -13,7 +13,7 @@ import (
 func spaced(text string) string {
 	text = strings.ReplaceAll(text, "\r\n", "\n")
 	var doc yaml.Node
-	if err := yaml.Load([]byte(text), &doc, yaml.WithPlugin(yamlLimits{})); err != nil {
+	if err := loadYAML(text, &doc); err != nil {
 		return text
 	}
 	lines := strings.Split(text, "\n")

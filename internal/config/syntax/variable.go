@@ -62,6 +62,9 @@ func (p *Parser) substitute(n *Node) {
 			n.SecretVariables = append(n.SecretVariables, Variable{name, text.NewSecret(value, "")})
 			p.in.HideSecret(value)
 		}
+		if value == "" {
+			n.EmptyVariable = name
+		}
 		b.WriteString(value)
 		s = s[i+end+1:]
 	}

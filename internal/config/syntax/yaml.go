@@ -1,13 +1,32 @@
 package syntax
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 )
+
+// loadYAML parses a text with one document.
+func loadYAML(text string, out any) error {
+	return yaml.Load([]byte(withAcceptedVersion(text)), out, yaml.WithPlugin(yamlLimits{}))
+}
+
+var version12 = regexp.MustCompile(`(?m)^(%YAML[ \t]+1\.)2\b`)
+
+// withAcceptedVersion replaces the directive %YAML 1.2 with %YAML 1.1, the only one that the library accepts. The
+// directive has no effect on how the library parses, and all positions stay the same.
+func withAcceptedVersion(text string) string {
+	if !strings.Contains(text, "%YAML") {
+		return text
+	}
+	return version12.ReplaceAllString(text, "${1}1")
+}
 
 // yaml parses YAML.
 func (p *Parser) yaml(src *File) *Node {
@@ -20,7 +39,7 @@ func (p *Parser) yaml(src *File) *Node {
 		}
 	}
 	var doc yaml.Node
-	err := yaml.Load([]byte(src.Text), &doc, yaml.WithPlugin(yamlLimits{}))
+	err := loadYAML(src.Text, &doc)
 	if err != nil {
 		if onlyComments(src.Text) {
 			if len(p.stack) > 0 && strings.Contains(src.Text, "#") { // an included file of which all is commented out
@@ -43,15 +62,18 @@ func (p *Parser) yaml(src *File) *Node {
 	return n
 }
 
-// firstDocument parses YAML up to the end of its first document. It returns nil after a problem, or if nothing is written there.
+// firstDocument returns the first document of a YAML file. It returns nil after a problem, or if nothing is written there.
 func (p *Parser) firstDocument(src *File) *Node {
 	var doc yaml.Node
-	documents, err := yaml.NewLoader(strings.NewReader(src.Text), yaml.WithPlugin(yamlLimits{}))
+	documents, err := yaml.NewLoader(strings.NewReader(withAcceptedVersion(src.Text)), yaml.WithPlugin(yamlLimits{}))
 	if err == nil {
 		err = documents.Load(&doc)
 	}
 	if err != nil {
 		p.yamlError(src, err)
+		return nil
+	}
+	if !p.canIgnoreRest(src, documents) {
 		return nil
 	}
 	for doc.Kind == yaml.DocumentNode && len(doc.Content) > 0 {
@@ -61,6 +83,45 @@ func (p *Parser) firstDocument(src *File) *Node {
 		return nil
 	}
 	return p.yamlNode(src, &doc, nil)
+}
+
+// canIgnoreRest reports whether the remaining documents have no value for the main key. Otherwise it notes an error,
+// because that value would be lost.
+func (p *Parser) canIgnoreRest(src *File, documents *yaml.Loader) bool {
+	for {
+		var doc yaml.Node
+		err := documents.Load(&doc)
+		if errors.Is(err, io.EOF) {
+			return true
+		}
+		if err != nil {
+			p.yamlError(src, err)
+			return false
+		}
+		if key := filledKey(&doc, p.o.MainKey); key != nil {
+			at := Place{src, key.Line, key.Column, scalarWidth(key)}
+			p.in.Fail(at, "remove the line --- between the documents", "only the first document of a file may have %s", p.o.MainKey)
+			return false
+		}
+	}
+}
+
+// filledKey returns the first key with this name, at any depth, whose value is not empty. It returns nil if there is none.
+func filledKey(y *yaml.Node, name string) *yaml.Node {
+	for i, child := range y.Content {
+		isKey := y.Kind == yaml.MappingNode && i%2 == 0 && strings.EqualFold(child.Value, name)
+		if isKey && !isEmptyValue(y.Content[i+1]) {
+			return child
+		}
+		if key := filledKey(child, name); key != nil {
+			return key
+		}
+	}
+	return nil
+}
+
+func isEmptyValue(y *yaml.Node) bool {
+	return y.Tag == "!!null" || y.Value == "" && len(y.Content) == 0
 }
 
 // yamlLimits bounds the nesting while parsing; aliases are bounded when they are expanded.
@@ -144,6 +205,7 @@ func (p *Parser) yamlNode(src *File, y *yaml.Node, aliases []*yaml.Node) *Node {
 			return n
 		}
 		n.Kind, n.Text = Scalar, y.Value
+		n.folding = foldingOf(y)
 		p.in.WarnOfLookalikes(n.At, n.Text, n.Quoted)
 		p.substitute(n)
 	}

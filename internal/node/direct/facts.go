@@ -27,7 +27,7 @@ type RunningNode struct {
 
 // nodeFacts returns the facts about this node and its cluster. The caller adds the state and the publishers.
 func nodeFacts(ctx context.Context, cfg *config.Config, o DoctorOptions) *readiness.Facts {
-	facts := &readiness.Facts{Now: time.Now(), Election: evidence.Election(cfg)}
+	facts := &readiness.Facts{Now: time.Now(), Election: evidence.Election(cfg), IdlePattern: cfg.IdlePattern}
 	if o.Addresses == nil {
 		o.Addresses = evidence.MachineAddresses(cfg)
 	}

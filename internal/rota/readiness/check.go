@@ -38,7 +38,7 @@ func (s *service) judgeChecks() {
 		if !e.isWatched() {
 			continue
 		}
-		for _, f := range []Finding{e.blindness(), e.unexamined()} {
+		for _, f := range []Finding{e.blindness(), s.idlePattern(e), e.unexamined()} {
 			if f.Result == NotTried || f.Result == Fails && !s.has(f.Cause) {
 				s.add(s.withRedirectingEndpoints(f))
 			}
@@ -268,6 +268,19 @@ func (e *endpoint) unexamined() Finding {
 	for _, c := range e.checks {
 		if c.probe.Unexamined != "" && c.reach() != reachesRedirect { // such a redirect has a finding of its own
 			return risk(PartlyExamined, "", "the check passes, but "+c.probe.Unexamined, "`rota check NAME -v` has details")
+		}
+	}
+	return Finding{}
+}
+
+// idlePattern returns the zero value unless the configuration has switched off a pattern in a check of the endpoint.
+func (s *service) idlePattern(e *endpoint) Finding {
+	if s.facts.IdlePattern == nil {
+		return Finding{}
+	}
+	for _, c := range e.checks {
+		if why := s.facts.IdlePattern(s.Name, c.Check); why != "" {
+			return risk(PartlyExamined, "", "in the check, "+why, "`rota validate` shows the line")
 		}
 	}
 	return Finding{}

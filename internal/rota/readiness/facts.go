@@ -22,6 +22,9 @@ type Facts struct {
 	// Probe returns what this machine's probes of a target have seen. It may be nil.
 	Probe func(rota.TargetID) Probe
 
+	// IdlePattern says why this machine's file has switched off a pattern of a check, or returns "". It may be nil.
+	IdlePattern func(service rota.Name, check *rota.Check) string
+
 	// These say that the caller has made the trials of clientpath.go, and reports their results itself.
 	PagesCompared bool // of the ComparedServers of each service
 	HostsLookedUp bool // the CheckedHosts of each service

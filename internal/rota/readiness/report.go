@@ -29,7 +29,7 @@ const (
 	NoCheck            Cause = "no_check"            // check: an endpoint in the answer has no required check
 	OnlyMachine        Cause = "only_machine"        // check: it asks only the machine, as a ping does, or misses a lost route for /
 	OnlyRedirect       Cause = "only_redirect"       // check: it passes on a redirect, whether or not the application works
-	PartlyExamined     Cause = "partly_examined"     // check: see Probe.Unexamined
+	PartlyExamined     Cause = "partly_examined"     // check: see Probe.Unexamined and Facts.IdlePattern
 	CheckNeverPasses   Cause = "check_never_passes"  // check: no endpoint passes it
 	NoVerdict          Cause = "no_verdict"          // check: an endpoint has no verdict, and waiting will not bring one
 	StandbyRefused     Cause = "standby_refused"     // standby: the DNS would not take its address
