@@ -165,7 +165,7 @@ func nightOptions() (api.Options, *fold) {
 		Operator:     new(crew),
 		Backups:      new(crew),
 		ConfigDigest: func() string { return config.TextDigest("rota.yaml", []byte("version: 1\n")) },
-		Config:       func() []byte { return []byte("version: 1\n") }, Reload: func(context.Context) error { return nil },
+		Config:       func() []byte { return []byte("version: 1\n") }, Reload: func(context.Context, bool) error { return nil },
 		WhatIf: func(context.Context, api.Question) (*api.Forecast, error) { return &api.Forecast{}, nil },
 		Now:    func() time.Time { return t0.Add(time.Minute) },
 	}, f

@@ -23,12 +23,12 @@ import (
 func newReloadCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "reload", Short: "Make the rota daemon reload its configuration file", Args: cobra.NoArgs,
-		Long: "Make the rota daemon reload its configuration file. If the file has errors, the command shows " +
-			"them, and nothing changes. The command waits for the result, and shows the progress of a long reload. " +
-			"rota also reloads automatically when the file changes. To preview an edit, add .draft.tmp to the name " +
-			"of the edited copy (for example, rota.yaml.draft.tmp). Then run the command with --dry-run.",
+		Long: "Make the rota daemon reload its configuration file, and wait for the result. The command fails if " +
+			"the file has errors, or is older than the cluster's configuration. rota also reloads automatically " +
+			"when the file changes. To preview an edit, save it as rota.yaml.draft.tmp, and use --dry-run.",
 	}
 	dryRun := c.Flags().Bool("dry-run", false, "show what would change, and change nothing")
+	force := c.Flags().Bool("force", false, "make this node's file the newest edit of the cluster")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		if _, err := os.Stat(g.Config); g.Config != "" && err != nil {
 			return fmt.Errorf("%w; a reload reads the file with which rota was started; --config only selects which daemon to contact", err)
@@ -46,7 +46,7 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 		// The reload does not depend on this list.
 		var before, after api.List[status.RemovedService]
 		known := cl.Get(cmd.Context(), "/api/v1/removed-services", nil, &before) == nil
-		done, err := cl.Reload(cmd.Context(), reloadProgress(ui))
+		done, err := cl.Reload(cmd.Context(), *force, reloadProgress(ui))
 		if err != nil {
 			return err
 		}

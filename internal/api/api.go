@@ -84,7 +84,7 @@ type Options struct {
 	Config       func() []byte                                         // the current configuration as YAML, without secrets
 	ConfigDigest func() string                                         // its config.Config.TextDigest; needed with Config
 	History      History                                               // nil: none is kept
-	Reload       func(ctx context.Context) error                       // reads the configuration again; the error is shown to users
+	Reload       func(ctx context.Context, force bool) error           // reads the configuration again; the error is shown to users
 	ReadsConfig  func() bool                                           // whether a reload is still reading the file
 	Skipped      func() []string                                       // warnings about the records that the configuration in use leaves out
 	Ready        func() error                                          // nil: ready; else what is missing, shown to users

@@ -68,7 +68,7 @@ func options(t *testing.T, f *statustest.Log) Options {
 		},
 		ConfigDigest: func() string { return "0123456789abcdef" },
 		Config:       func() []byte { return []byte("version: 1\n") },
-		Reload:       func(context.Context) error { return nil },
+		Reload:       func(context.Context, bool) error { return nil },
 		Registry:     prometheus.NewRegistry(),
 		Admission:    auth.Admission{Tokens: tokens(t)},
 		Version:      "v1.2.3",

@@ -1,11 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
 	"reflect"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,32 +43,37 @@ type ReloadProgress struct {
 	Error *huma.ErrorModel `json:"error,omitempty" doc:"The last line after a failure."`
 }
 
+type reloadInput struct {
+	Force bool `query:"force" doc:"Let this node's file count as the newest edit of the cluster, even if it is older."`
+}
+
 // defineReload registers the operation with both kinds of responses.
 func (s *Server) defineReload(a huma.API, op huma.Operation) {
 	op.Middlewares = huma.Middlewares{func(c huma.Context, next func(huma.Context)) {
-		if !strings.Contains(c.Header("Accept"), ProgressType) {
+		force, invalid := strconv.ParseBool(cmp.Or(c.Query("force"), "false"))
+		if invalid != nil || !strings.Contains(c.Header("Accept"), ProgressType) { // next refuses an invalid value
 			next(c)
 			return
 		}
 		_, w := humago.Unwrap(c)
-		s.Writer.reloadWithProgress(c.Context(), w)
+		s.Writer.reloadWithProgress(c.Context(), w, force)
 	}}
-	huma.Register(a, op, withBody(func(ctx context.Context, _ *noInput) (*ReloadReply, error) {
-		return s.Writer.reload(ctx, operationTimeout)
+	huma.Register(a, op, withBody(func(ctx context.Context, in *reloadInput) (*ReloadReply, error) {
+		return s.Writer.reload(ctx, in.Force, operationTimeout)
 	}))
 	line := a.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[ReloadProgress](), true, "")
 	a.OpenAPI().Paths[op.Path].Post.Responses["200"].Content[ProgressType] = &huma.MediaType{Schema: line}
 }
 
 // reload waits for a reload, which goes on if it takes longer than the caller can wait.
-func (s *Writer) reload(ctx context.Context, wait time.Duration) (*ReloadReply, error) {
+func (s *Writer) reload(ctx context.Context, force bool, wait time.Duration) (*ReloadReply, error) {
 	if s.reloadFile == nil {
 		return nil, statusError(http.StatusNotFound, "rota runs without a configuration file")
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	before := s.source.State()
-	err := s.reloadFile(ctx)
+	err := s.reloadFile(ctx, force)
 	switch {
 	case err == nil:
 		after := s.source.State()
@@ -93,10 +100,10 @@ func (s *Writer) describeReload() string {
 }
 
 // reloadWithProgress sends a line every second, which also keeps proxies from closing the connection.
-func (s *Writer) reloadWithProgress(ctx context.Context, w http.ResponseWriter) {
+func (s *Writer) reloadWithProgress(ctx context.Context, w http.ResponseWriter, force bool) {
 	result := make(chan ReloadProgress, 1)
 	go func() {
-		done, err := s.reload(ctx, maxReloadWait)
+		done, err := s.reload(ctx, force, maxReloadWait)
 		failure, _ := errors.AsType[*huma.ErrorModel](err) // reload returns no other errors
 		result <- ReloadProgress{Done: done, Error: failure}
 	}()

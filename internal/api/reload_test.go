@@ -32,7 +32,7 @@ func TestLongReload(t *testing.T) {
 			began := time.Now()
 			o := options(t, statustest.NewLog())
 			o.ReadsConfig = func() bool { return time.Since(began) < 10*time.Second }
-			o.Reload = func(ctx context.Context) error { return cmp.Or(clock.Pause(ctx, c.takes, nil), c.result) }
+			o.Reload = func(ctx context.Context, _ bool) error { return cmp.Or(clock.Pause(ctx, c.takes, nil), c.result) }
 			r := httptest.NewRequest(http.MethodPost, "/api/v1/reload", nil)
 			r.Header.Set("Accept", c.accept)
 			body := call(server(t, o), asUnix(r)).Body.String()

@@ -31,7 +31,7 @@ type Writer struct {
 	cluster     func() status.ClusterStatus
 	freezeNode  func(f rota.Freeze, here bool) error
 	thawNode    func(actor string) error
-	reloadFile  func(context.Context) error
+	reloadFile  func(ctx context.Context, force bool) error
 	readsFile   func() bool
 	skipped     func() []string
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -16,12 +17,16 @@ import (
 const maxProgressGap = 30 * time.Second
 
 // Reload makes the node read its configuration again, and waits for the result. Meanwhile it calls progress about once
-// a second with what the node is doing.
-func (c *Client) Reload(ctx context.Context, progress func(step string)) (done api.ReloadReply, err error) {
+// a second with what the node is doing. With force, the node's file counts as the newest edit of its cluster.
+func (c *Client) Reload(ctx context.Context, force bool, progress func(step string)) (done api.ReloadReply, err error) {
 	accept := api.ProgressType + ", application/json"
+	query := url.Values{}
+	if force {
+		query.Set("force", "true")
+	}
 	requestCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	resp, err := c.request(requestCtx, http.MethodPost, "/api/v1/reload", nil, nil, "Accept", accept)
+	resp, err := c.request(requestCtx, http.MethodPost, "/api/v1/reload", query, nil, "Accept", accept)
 	if err != nil {
 		return done, err
 	}

@@ -38,7 +38,7 @@ func TestReloadWaitsForTheResult(t *testing.T) {
 			})
 			cl := &Client{http: &http.Client{Transport: node}, base: socketBase}
 			steps := 0
-			_, err := cl.Reload(t.Context(), func(string) { steps++ })
+			_, err := cl.Reload(t.Context(), false, func(string) { steps++ })
 			if exitcode.Of(err) != c.code || steps != c.steps {
 				t.Errorf("%s: %v after %d steps, want exit code %d after %d", name, err, steps, c.code, c.steps)
 			}

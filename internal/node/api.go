@@ -115,12 +115,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 			}
 			return warnings
 		},
-		Reload: func(ctx context.Context) error {
-			if _, err := n.mode.needOwnLog(); err != nil { // the services of a standby's file are not in force
-				return err
-			}
-			return membership.APIError(n.reload(ctx, "requested over the API"))
-		},
+		Reload:  n.reloadOnRequest,
 		Backups: backups{n.mode, n.dir},
 		WhatIf:  n.whatIf,
 		ChangeService: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, q state.ServiceRequest) (state.ServiceResult, error) {

@@ -19,14 +19,15 @@ import (
 	"github.com/rota-dns/rota/internal/node/apiservices"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/configfile"
-	"github.com/rota-dns/rota/internal/node/damaged"
 	"github.com/rota-dns/rota/internal/node/dnswatch"
 	"github.com/rota-dns/rota/internal/node/foundservices"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // activeConfig is the configuration in use, with what the node has made from it.
@@ -120,19 +121,61 @@ func (n *Node) use(file configfile.Current, b *build.Built) {
 // openFile makes the keeper of the file with which the node has started.
 func (n *Node) openFile(cfg *config.Config, keys *zonekeys.Store) {
 	n.zones = configfile.Zones{Clustered: cfg.Cluster.Election == config.Raft, WithKeys: keys.Zones}
-	var marksIn *damaged.Files
+	o := configfile.Options{Node: fileUser{n}, Config: cfg, Now: n.mode.Now, Log: n.log}
 	if n.zones.Clustered {
 		n.zones.NodeID = n.mode.Status().NodeID
-		marksIn = n.damaged
+		o.MarksIn = n.damaged
+		o.Stored = n.mode.State()
 	}
-	n.file = configfile.New(configfile.Options{
-		Node: fileUser{n}, Config: cfg, Zones: n.zones, MarksIn: marksIn, Now: n.mode.Now, Log: n.log,
-	})
+	o.Zones = n.zones
+	n.file = configfile.New(o)
 }
 
 // reload reads the configuration file again. The error says why the file is not in force, or which part of it needs a
 // restart.
 func (n *Node) reload(ctx context.Context, why string) error { return n.file.Reload(ctx, why) }
+
+// reloadOnRequest is the reload of the API. Unlike other reloads, it fails if the file is older than what is in force.
+func (n *Node) reloadOnRequest(ctx context.Context, force bool) error {
+	own, err := n.mode.needOwnLog()
+	if err != nil { // the services of a standby's file are not in force
+		return err
+	}
+	if force {
+		own.tryToCatchUp(ctx) // an outdated state might have the file already
+		err = n.file.Force(ctx, "forced over the API")
+	} else {
+		err = n.reload(ctx, "requested over the API")
+	}
+	if err != nil {
+		return membership.APIError(err)
+	}
+	return own.checkFileIsInForce(ctx)
+}
+
+// askLeaderTimeout limits how long a reload asks a leader that may be lost.
+const askLeaderTimeout = 3 * time.Second
+
+// tryToCatchUp fetches the newest events. Without a leader, the node goes on with the state that it has.
+func (own *ownLog) tryToCatchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, askLeaderTimeout)
+	defer cancel()
+	_ = own.requests.AwaitConfirmed(ctx)
+}
+
+// checkFileIsInForce returns an error if the file in use, or one of its discover blocks, is older than what is in force.
+func (own *ownLog) checkFileIsInForce(ctx context.Context) error {
+	n := own.node
+	if !n.zones.Clustered || own.members.IsAlone() {
+		return nil
+	}
+	own.tryToCatchUp(ctx) // a follower may still lack the event of its own edit
+	mismatch := configfile.MismatchOf(own.raft.State(), n.current.config(), n.zones)
+	if parts := mismatch.Parts(); len(parts) > 0 {
+		return configfile.OlderError(parts, configfile.LastEdit(own.raft.Records(0, 0)))
+	}
+	return own.discovery.CheckBlocks()
+}
 
 // watchConfig asks for a reading on SIGHUP, and when the content of the configuration changes.
 func (n *Node) watchConfig(ctx context.Context) error {
@@ -218,6 +261,23 @@ func (n fileUser) Append(ctx context.Context, e state.Event) error {
 	return err
 }
 
+// CatchUp waits for a leader, as Append does.
+func (n fileUser) CatchUp(ctx context.Context) error {
+	own := n.own.Load()
+	if own == nil {
+		return cluster.ErrNotLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	for {
+		elected := n.mode.LeaderChanged()
+		err := own.requests.AwaitConfirmed(ctx)
+		if err == nil || clock.Pause(ctx, time.Second, elected) != nil {
+			return err
+		}
+	}
+}
+
 func (n fileUser) Contradiction(st *state.State, inUse, next *config.Config, applies bool) error {
 	err := errors.Join(checkAgentNames(st, next), n.mode.checkEdit(next))
 	if err != nil || !applies {
@@ -277,7 +337,7 @@ func (n fileUser) Show(file configfile.Current, built *build.Built) {
 		}
 		build.WarnOfLimitedPrograms(n.Limits, file.Config, n.log)
 		n.use(file, built)
-	case file.Outdated != was.file.Outdated: // its discover blocks were noted as edited
+	case file.Outdated != was.file.Outdated, file.Forces != was.file.Forces: // its discover blocks must be noted again
 		n.current.replace(now)
 	default:
 		n.current.Store(&now)

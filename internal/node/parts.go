@@ -195,12 +195,14 @@ func (own *ownLog) makeParts() {
 	log, raft, current, changed, clustered := n.log, own.raft, &n.current, &n.decisionsChanged, own.net != nil
 	own.discovery = foundservices.New(foundservices.Options{
 		Log: log, Name: n.name, Dir: n.damaged, Raft: raft, Clustered: clustered, Leads: n.Leads, DecisionsChanged: changed,
+		StartIndex: raft.State().Index(), OtherEdits: own.members.SourceEdits,
 		IsFirstStart: raft.State().Index() == 0 || own.storage.inherited().incomplete,
 		Current:      func() foundservices.Current { return current.Load().forSources() },
 		WhileInForce: whileInForceAs(current, (*activeConfig).forSources),
 		Lookup:       n.environment.Lookup,
 		Abstains:     func() bool { return n.selfCheck.Abstention().Cause != "" },
 	})
+	own.members.ShareSourceEdits(own.discovery.PendingEdits)
 	own.vantages = &vantageList{name: n.name, raft: raft, members: own.members, current: current, decisionsChanged: changed}
 	own.reporting = &reporting{
 		log: log, name: n.name, raft: raft, net: own.net, members: own.members, probing: n.probing,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -73,10 +74,12 @@ func (own *ownLog) readDraft(ctx context.Context, st *state.State, old *config.C
 		return edit, fmt.Errorf("%w\n%s", err, read)
 	}
 	inForce := *old
-	if applies { // the file would replace the services in force, which may come from the file of another node
+	mismatch := configfile.MismatchOf(st, next, n.zones)
+	if applies || mismatch.Services { // the services in force may come from the file of another node
 		inForce.Services = st.Catalog().ConfiguredServices()
 	}
 	edit.Diff = configfile.Diff(&inForce, next)
+	own.addUnlisted(edit.Diff, st, old, next, mismatch)
 	next, held, later := configfile.UntilRestart(old, next)
 	if held {
 		return edit, fmt.Errorf("the reload would say: %w", later)
@@ -85,10 +88,29 @@ func (own *ownLog) readDraft(ctx context.Context, st *state.State, old *config.C
 	if later = errors.Join(later, build.NeedsRestart(n.Limits, next)); later != nil {
 		edit.Notes = append(edit.Notes, "The reload would say: "+configfile.FirstError(later))
 	}
-	if applies {
+	isOlder := !applies && len(mismatch.Parts()) > 0
+	if isOlder {
+		edit.Notes = append(edit.Notes, "The file is older than the configuration in force, so only `rota reload --force` makes these changes.")
+	}
+	if applies || isOlder {
 		edit.Config = next
 		edit.Spec, _ = configfile.SpecOf(next)
 		edit.Spec.Vantages = own.vantages.of(st, next)
 	}
 	return edit, nil
+}
+
+// addUnlisted adds the differences that a comparison of two files of this node cannot show, because the file in use is
+// not in force either. The state lacks the text of those settings, so only their names are listed.
+func (own *ownLog) addUnlisted(d *config.Diff, st *state.State, inUse, next *config.Config, ofNext configfile.Mismatch) {
+	before := slices.Concat(configfile.MismatchOf(st, inUse, own.node.zones).Settings, own.discovery.NotInForce(inUse))
+	var keys []config.KeyDifference
+	for _, name := range slices.Concat(ofNext.Settings, own.discovery.NotInForce(next)) {
+		if slices.Contains(before, name) {
+			keys = append(keys, config.KeyDifference{Key: name, Old: "the version in force", New: "this node's version"})
+		}
+	}
+	if len(keys) > 0 {
+		d.Changes = append(d.Changes, config.Difference{Kind: "changed", Keys: keys})
+	}
 }

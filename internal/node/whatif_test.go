@@ -149,3 +149,35 @@ func TestForecastCountsRecentFailures(t *testing.T) {
 		})
 	}
 }
+
+func TestPreviewComparesWithWhatIsInForce(t *testing.T) {
+	testhelp.Long(t)
+	t.Parallel()
+	const text = "services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}\n"
+	for name, tt := range map[string]struct{ edit, want string }{
+		"no edit":   {text, "does not change"},
+		"a service": {strings.Replace(text, "2.1]", "2.2]", 1), "- endpoints.192.0.2.2"},
+		"a setting": {text + "vantage: {quorum: all}\n", "~ vantage: the version in force"},
+		"a block":   {text + "discover: [{type: file, path: /nowhere/*.json, service: a.example.test, publish: bind}]\n", `~ discover "file"`},
+	} {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			c := nodetest.Start(t, dir, text)
+			time.Sleep(time.Minute)
+			edited := c.Leader()
+			nodetest.WriteAndReload(edited, tt.edit)
+			time.Sleep(time.Minute)
+			for m, want := range map[*nodetest.Node]string{edited: "does not change", edited.Others()[0]: tt.want} {
+				n := inside(m)
+				n.LoadDraft = func() (*config.Config, []string, error) { return m.Config(), nil, nil }
+				out, err := n.whatIf(t.Context(), api.Question{State: n.State(), Reload: true})
+				if err != nil {
+					t.Fatalf("%s: %v", name, err)
+				}
+				if got := out.Edit.Text(); !strings.Contains(got, want) {
+					t.Errorf("%s: node %s shows %q, want %q", name, m.Name, got, want)
+				}
+			}
+		})
+	}
+}

@@ -15,7 +15,12 @@ func saysFileDiffers(m *nodetest.Node) bool {
 	return slices.ContainsFunc(m.Troubles(), func(t rota.Trouble) bool { return t.Kind == "config_differs" })
 }
 
-// Neither a reload, nor a restart, nor an election brings an older file back.
+func forceReload(m *nodetest.Node) {
+	m.Cluster.T.Helper()
+	m.Cluster.Must(m.Request("POST reload?force=true", nil, nil))
+}
+
+// Neither a reload, nor a restart, nor an election brings an older file back. Only a forced reload does.
 func TestOnlyEditedFileIsApplied(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		nodetest.BeginThree(c)
@@ -23,8 +28,10 @@ func TestOnlyEditedFileIsApplied(t *testing.T) {
 		nodetest.WriteAndReload(edited, withEndpoints(3))
 		expectEndpoints(c, 3)
 		for _, m := range c.Nodes {
-			if err := m.Reload(); err != nil {
-				t.Fatal(err)
+			if m == edited {
+				c.Must(m.Reload())
+			} else {
+				m.WantRefusal("POST reload", "{}", "configuration of node "+edited.Name)
 			}
 			if got := saysFileDiffers(m); got != (m != edited) {
 				t.Errorf("%s says that its file differs: %v", m.Name, got)
@@ -36,6 +43,11 @@ func TestOnlyEditedFileIsApplied(t *testing.T) {
 		expectEndpoints(c, 3)
 		transferTo(c, other)
 		expectEndpoints(c, 3)
+
+		forceReload(c.Nodes[0])
+		expectEndpoints(c, 2)
+		c.Must(other.Reload())
+		edited.WantRefusal("POST reload", "{}", "rota reload --force")
 	})
 }
 
@@ -52,6 +64,29 @@ func TestFileEditedWhileNodeWasStopped(t *testing.T) {
 		m.End()
 		m.Start() // its edit counts only once
 		expectEndpoints(c, 3)
+	})
+}
+
+func TestStartUndoesNoLaterEdit(t *testing.T) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		nodetest.BeginThree(c)
+		m := c.AwaitFollower()
+		m.End()
+		m.SetText(withEndpoints(4))
+		nodetest.WriteAndReload(c.AwaitLeader(), withEndpoints(3))
+		for range 2 {
+			m.Start()
+			c.Await("the node says that its file is older", func() bool {
+				return nodetest.EndpointsOf(m.State()) == 3 && saysFileDiffers(m)
+			})
+			m.WantRefusal("POST reload", "{}", "is older")
+			expectEndpoints(c, 3)
+			m.End()
+		}
+		m.Start()
+		c.AwaitAll("a leader is known", func(m *nodetest.Node) bool { return m.Status().Leader != "" })
+		forceReload(m)
+		expectEndpoints(c, 4)
 	})
 }
 

@@ -44,6 +44,23 @@ func (k *Keeper) startAppend(ctx context.Context, v *version, s Step, before *st
 	}()
 }
 
+// startCatchUp fetches the events that the node has missed. It takes the place of an append, so the version waits for
+// a leader in the same way.
+func (k *Keeper) startCatchUp(ctx context.Context, v *version) {
+	k.appending = v
+	go func() {
+		err := k.node.CatchUp(ctx)
+		k.call(ctx, func() {
+			k.appending = nil
+			k.caughtUp = err == nil
+			if err != nil {
+				k.report(v, Flaw{NotStored, notStored(err)})
+				v.pause(time.Now())
+			}
+		})
+	}()
+}
+
 // takeResult goes on after an append has ended.
 func (k *Keeper) takeResult(v *version, a attempt, err error) {
 	began := time.Now()

@@ -21,6 +21,7 @@ type Current struct {
 	Standing Standing       // of Config
 	Unproven bool           // see Step.Unproven
 	Outdated bool           // Config was an edit, but a later edit on another node has come first
+	Forces   int            // how often a file was forced into use; the blocks and files with targets then count as edited
 
 	Reading           bool      // the file is being read again
 	Flaw              Flaw      // why the newest file is not in use, or only in part
@@ -103,10 +104,11 @@ func (c Current) Differences(st *state.State, zones Zones) []rota.Trouble {
 
 const (
 	differsText = "the configuration file of this node differs from the configuration in force, which was edited on " +
-		"another node, restored, or read by another version of rota: copy that file to this node, or edit this file " +
-		"to put it in force"
+		"another node, restored, or read by another version of rota: copy that file to this node, or run " +
+		"`rota reload --force` to put this file in force"
 	editWaitsText = "the configuration file of this node differs from the configuration in force, because it was " +
-		"edited while the node was stopped; the node applies the file as soon as a leader can store it"
+		"edited while the node was stopped; the node applies the file as soon as a leader can store it, " +
+		"unless another edit has come first"
 )
 
 // Sources returns the files that source.Watch checks for changes. These are the files of the newest reading, because a

@@ -8,6 +8,10 @@
 // a new leader nor the loss of all other nodes brings an older file back. The file of a node that never had others
 // always counts, and so does the file of the replica that holds a Lease.
 //
+// A change that a node finds at its start has no known time. It therefore counts only if no other edit has come into
+// force since the node stopped, and the node first fetches the events that it has missed. A forced reload makes any
+// file an edit. Nothing else brings an older file back, not even if all nodes have it: they may all lack the edit.
+//
 // The first row that fits decides which event a node appends:
 //
 //	the node is a standby                                          none
@@ -25,13 +29,16 @@
 //	in force   the state has the same services and settings
 //	waiting    its event is not stored yet, or a newer file is still being read
 //	refused    it has errors, needs a restart, or contradicts the state
-//	older      another edit came later, or it was never edited and differs
+//	older      another edit came later or may have, or it was never edited and differs
 //
 // # Reloads
 //
 // A reload changes who may use the API at once, so that a revoked token is refused even while no leader stores events.
 // For everything else, the old configuration stays in use until the event is stored. At a start there is no old
 // configuration: the node uses its file, and the stored services stay until the event is stored.
+//
+// The node uses an older file for its own settings, so the keeper reports no error for it. Only a reload over the API
+// fails afterwards (see [Mismatch]), because a script takes its success to mean that the file is in force.
 //
 // A file that contradicts the state is judged again when the state changes, so such a refusal ends by itself.
 //
@@ -43,5 +50,5 @@
 //   - The rule: next.go, upkeep.go, marks.go, zones.go, restart.go
 //   - The loop: keeper.go, reading.go, appending.go, marksfile.go
 //   - What earlier releases have stored: stored_marks.go, stored_zones.go
-//   - What other parts and people see: current.go, log.go
+//   - What other parts and people see: current.go, older.go, log.go
 package configfile

@@ -15,8 +15,8 @@ import (
 	"github.com/rota-dns/rota/internal/util/logging"
 )
 
-// Node is what a Keeper needs from its node. Read and Append may wait for long, and have goroutines of their own. All
-// other methods are called by Keeper.Run alone.
+// Node is what a Keeper needs from its node. Read, Append and CatchUp may wait for long, and have goroutines of their
+// own. All other methods are called by Keeper.Run alone.
 type Node interface {
 	// Read reads the file, and builds its configuration.
 	Read() Reading
@@ -30,6 +30,8 @@ type Node interface {
 	Changes() (state, leader <-chan struct{})
 	// Append appends an event to the log that the node has now.
 	Append(context.Context, state.Event) error
+	// CatchUp returns when the state has all events that the cluster had stored before the call.
+	CatchUp(context.Context) error
 
 	// Stage prepares the node for the event of next, and Unstage reverses that if the event has failed.
 	Stage(inUse, next *config.Config)
@@ -54,6 +56,7 @@ type Facts struct {
 type Options struct {
 	Node    Node
 	Config  *config.Config // with which the node has started
+	Stored  *state.State   // as the last process has left it; needed only with a cluster port
 	Zones   Zones
 	MarksIn *damaged.Files   // the data directory, in which the Marks are stored; nil: the node has no cluster port
 	Now     func() time.Time // the clock of events
@@ -81,7 +84,8 @@ type Keeper struct {
 	built     *build.Built // for the next Node.Show
 	asked     *request     // waits until the running reading has ended
 	reading   bool
-	appending *version // whose event is on its way; nil: none
+	appending *version // whose event is on its way, or waits for Node.CatchUp; nil: none
+	caughtUp  bool     // see Input
 	replies   []func() // to reloads, after the next Node.Show
 
 	term            context.Context // the last term in which this node has led; nil: there was none
@@ -93,15 +97,20 @@ type Keeper struct {
 // version is a File with what the Keeper remembers about it.
 type version struct {
 	File
-	request  *request // that has caused its reading
-	built    *build.Built
-	partial  error // which of its settings cannot be in force
-	outdated bool
-	step     Step // the last result of Next, without the event
+	request   *request // that has caused its reading
+	built     *build.Built
+	partial   error // which of its settings cannot be in force
+	outdated  bool
+	wasForced bool // a step since its last acceptance had Step.Forced
+	step      Step // the last result of Next, without the event
 }
 
 // New returns the keeper of the file with which a node has started.
 func New(o Options) *Keeper {
+	first := File{Config: o.Config, InUse: true}
+	if o.Zones.Clustered {
+		first.foundAfter = lastEdits(o.Stored, o.Zones.NodeID)
+	}
 	return &Keeper{
 		node:    o.Node,
 		zones:   o.Zones,
@@ -110,7 +119,7 @@ func New(o Options) *Keeper {
 		calls:   make(chan func()),
 		stopped: make(chan struct{}),
 		marks:   marksFile{log: o.Log, dir: o.MarksIn},
-		inUse:   &version{File: File{Config: o.Config, InUse: true}, request: &request{caller: context.Background()}},
+		inUse:   &version{File: first, request: &request{caller: context.Background()}},
 		logged:  o.Config,
 		current: Current{Config: o.Config},
 	}
@@ -251,6 +260,7 @@ func (k *Keeper) input(f File) Input {
 		Role:            Role{Standby: facts.Standby, Alone: facts.Alone, Leads: leads},
 		Now:             time.Now(),
 		Zones:           k.zones,
+		CaughtUp:        k.caughtUp,
 		Vantages:        facts.Vantages,
 		NextOrder:       facts.NextOrder,
 		LacksMarksSince: k.lacksMarksSince,
@@ -307,6 +317,7 @@ func (k *Keeper) advance(ctx context.Context, v *version) (wake time.Time) {
 	s.File.notBefore = v.notBefore
 	judgedAnew := s.File.refusal != nil && (v.refusal == nil || s.File.refusedAt != v.refusedAt)
 	v.File = s.File
+	v.wasForced = v.wasForced || s.Forced
 	k.marks.set(s.Marks)
 	switch {
 	case judgedAnew:
@@ -314,8 +325,14 @@ func (k *Keeper) advance(ctx context.Context, v *version) (wake time.Time) {
 		k.report(v, Flaw{Contradicts, s.Reason})
 	case s.Event != nil:
 		k.startAppend(ctx, v, s, in.State)
+	case s.CatchUp:
+		k.startCatchUp(ctx, v)
 	case s.Accept:
-		if s.Differs && !v.InUse {
+		if s.Differs && s.Overtaken {
+			v.outdated = true
+			k.log.Warn("the configuration file was changed while the node was stopped, but is not applied, because "+
+				"another edit has come into force since then", "trouble", differsText)
+		} else if s.Differs && !v.InUse {
 			k.log.Warn("the configuration file was read again, but not applied, because it was not edited", "trouble", differsText)
 		}
 		k.accept(v, in.State)
@@ -344,6 +361,11 @@ func (k *Keeper) accept(v *version, st *state.State) {
 		v.Config = withAccessOf(v.Config, k.inUse.Config) // a later reading may have changed the access again
 	}
 	k.pack(v, st)
+	if v.wasForced && !v.outdated {
+		k.current.Forces++
+	}
+	v.forced = false
+	v.wasForced = false
 	v.accepted = true
 	v.InUse = true
 	k.inUse = v

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
@@ -36,6 +37,9 @@ type Marks struct {
 type WaitingEdit struct {
 	Mark  Mark      `json:"mark"`
 	Since time.Time `json:"since"` // when the node first noticed this version
+
+	Forced bool   `json:"forced,omitempty"` // it counts although the node had this version before
+	After  string `json:"after,omitempty"`  // see File.foundAfter
 }
 
 func (m Marks) known() bool { return m.Mark != Mark{} }
@@ -52,13 +56,33 @@ func (m Marks) showEdit(f *File) bool {
 	return mark.editedSince(m.Mark)
 }
 
+// waitsWith reports whether the waiting edit is this version of the file.
+func (m Marks) waitsWith(f *File) bool {
+	return m.Waiting != nil && !f.Mark.editedSince(m.Waiting.Mark)
+}
+
 // whileWaiting returns the marks with the time of an edit. A version keeps the time at which it was first noticed,
-// also after a restart.
+// also after a restart, until a person forces it.
 func (m Marks) whileWaiting(f *File) Marks {
-	if m.Waiting == nil || f.Mark.editedSince(m.Waiting.Mark) {
-		m.Waiting = &WaitingEdit{Mark: f.Mark, Since: f.Noticed}
+	if !m.waitsWith(f) || f.forced && f.Noticed.After(m.Waiting.Since) {
+		m.Waiting = &WaitingEdit{Mark: f.Mark, Since: f.Noticed, Forced: f.forced, After: f.foundAfter}
 	}
 	return m
+}
+
+// lastEdits returns a hash that changes whenever an edit of the services, or of a node's zones, comes into force. A
+// hash of the configuration would miss an edit that was undone, and its revision also changes without an edit.
+func lastEdits(st *state.State, nodeID string) string {
+	// The kinds are spelled as snapshots store them.
+	subjects := []state.Subject{{Kind: "services"}, {Kind: "zones", Of: nodeID}}
+	snapshot, _ := st.SnapshotInParts()
+	var text []byte
+	for _, order := range snapshot.LastOrders {
+		if slices.Contains(subjects, order.Subject) {
+			text = fmt.Appendln(text, order.Kind, order.Given.UnixNano())
+		}
+	}
+	return hexSum(text)[:16]
 }
 
 // SpecOf returns everything of a configuration that decisions depend on, with a hash of the static records.

@@ -41,6 +41,8 @@ type File struct {
 	Applied bool      // the node has put this version in force in its present log; a restore may have followed
 
 	earlierMeaning string    // see Marks.hasEarlierMeaning
+	forced         bool      // a person has ordered that this version counts as an edit
+	foundAfter     string    // lastEdits when the node stopped; empty: the version was not found at a start
 	accepted       bool      // see Step.Accept
 	wasStandby     bool      // see mayBeOutdated
 	behindOrder    bool      // see waitForOrder
@@ -80,6 +82,7 @@ type Input struct {
 	Zones    Zones
 	Vantages []rota.Vantage // who would vote with this file
 	Newer    Newer
+	CaughtUp bool // State has all events that the cluster stored before this node started
 
 	// NextOrder returns when the first command was given that this node still has to send to a leader, or zero.
 	NextOrder func() time.Time
@@ -106,6 +109,12 @@ type Step struct {
 	Given time.Time
 	// Event is the event to append, or nil. If Due is set, its success puts the file in force.
 	Event *state.Event
+	// CatchUp says that the event has to wait for Input.CaughtUp.
+	CatchUp bool
+	// Forced says that the file counts as an edit because a person has ordered that.
+	Forced bool
+	// Overtaken says that the file was changed while the node was stopped, but that another edit came first.
+	Overtaken bool
 	// Accept says that nothing is left to append for this version, so the node uses it from now on.
 	Accept bool
 	// Wake is when Next has to be called again even if nothing changes; zero: never.
@@ -130,7 +139,12 @@ func Next(in Input) Step {
 		f.Applied = false // the next term has another log
 		f.wasStandby = true
 	}
-	edited := in.Marks.showEdit(f)
+	s.Forced = f.forced || in.Marks.waitsWith(f) && in.Marks.Waiting.Forced
+	edited := s.Forced || in.Marks.showEdit(f)
+	if edited && in.isOvertaken() {
+		s.Overtaken = true
+		edited = false
+	}
 	applies := in.applies(edited)
 	if f.InUse && !applies {
 		f.refusal = nil
@@ -158,6 +172,16 @@ func Next(in Input) Step {
 		s.Event = s.upkeepEvent(in)
 	}
 	return s
+}
+
+// isOvertaken reports whether the node has found the edit at its start, and another edit has come into force since the
+// node stopped. Nothing tells when the file was written, so the other edit may be the later one.
+func (in Input) isOvertaken() bool {
+	if in.Role.Alone || in.Newer == NewerWaits {
+		return false
+	}
+	after := in.Marks.whileWaiting(&in.File).Waiting.After
+	return after != "" && after != lastEdits(in.State, in.Zones.NodeID)
 }
 
 // applies reports whether the node has to put the services and zones of the file in force.
@@ -270,12 +294,16 @@ func (s *Step) apply(in Input, edited bool) {
 		s.Accept = true
 		s.Standing = InForce
 		s.Marks = Marks{Mark: f.Mark}
+	case competes && marks.Waiting.After != "" && !in.CaughtUp: // isOvertaken may not have seen the other edit yet
+		s.Marks = marks
+		s.CatchUp = true
 	case in.hasOrderBefore(s.Given):
 		s.Marks = marks
 		s.waitForOrder(in)
 	default:
 		if competes {
 			e.Given = s.Given
+			e.Reason += " of node " + f.Config.Node.Name // the actor may be a person
 		}
 		s.Event = e
 		s.Marks = marks

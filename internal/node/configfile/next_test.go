@@ -96,6 +96,12 @@ func describe(s Step) string {
 	default:
 		words = append(words, "append marks")
 	}
+	if s.CatchUp {
+		words = append(words, "catch up")
+	}
+	if s.Overtaken {
+		words = append(words, "overtaken")
+	}
 	if s.Unproven {
 		words = append(words, "unproven")
 	}
@@ -128,6 +134,31 @@ func TestNext(t *testing.T) {
 		unsendable change = func(in *Input) { in.File.unsendable = new(revisionOf(in.State)) }
 		contradict change = func(in *Input) { in.Contradiction = func(bool) error { return errors.New("no") } }
 	)
+	var (
+		forced       change = func(in *Input) { in.File.forced = true }
+		foundAtStart change = func(in *Input) { in.File.foundAfter, in.File.accepted = lastEdits(in.State, "a"), false }
+		caughtUp     change = func(in *Input) { in.CaughtUp = true }
+		forcedBefore change = func(in *Input) { in.Marks.Waiting = &WaitingEdit{Mark: own.Mark, Since: noon, Forced: true} }
+		restarted    change = func(in *Input) { in.Marks = Next(*in).Marks }
+	)
+	third := fileWith(t, "192.0.2.3")
+	editedTo := func(files ...File) change { // on another node
+		return func(in *Input) {
+			for _, f := range files {
+				elsewhere := inputFor(t, f)
+				elsewhere.State = in.State
+				e, err := elsewhere.specEvent(true)
+				if err != nil {
+					t.Fatal(err)
+				}
+				e.Given = noon.Add(-time.Minute)
+				in.State = applied(t, in.State, *e)
+			}
+		}
+	}
+	votersChange := func(in *Input) {
+		in.State = applied(t, in.State, state.Event{Kind: state.EventVantages, Vantages: []rota.Vantage{{Name: "b", Site: "b"}}})
+	}
 	newer := func(n Newer) change { return func(in *Input) { in.Newer = n } }
 	orderAt := func(d time.Duration) change {
 		return func(in *Input) { in.NextOrder = func() time.Time { return noon.Add(d) } }
@@ -162,6 +193,23 @@ func TestNext(t *testing.T) {
 		{"an edit after a command", []change{hasOther, edited, reloaded, orderAt(-time.Second)}, "waiting, remember the edit"},
 		{"a reload that changes nothing after a command", []change{hasOwn, alone, reloaded, orderAt(-time.Second)}, "in force, accept"},
 		{"an edit before a command", []change{hasOther, edited, reloaded, orderAt(time.Second)}, editEvent},
+
+		{"a forced reload", []change{hasOther, reloaded, forced}, editEvent},
+		{"a forced reload of the file in force", []change{hasOwn, reloaded, forced}, "in force, accept"},
+		{"a forced reload has its own time", []change{hasOther, edited, waitsSinceAnHour(own), reloaded, forced}, editEvent},
+		{"a forced reload still waits after a restart", []change{hasOther, forcedBefore}, editEvent},
+		{"a forced reload contradicts the state", []change{hasOther, reloaded, forced, contradict}, "refused"},
+
+		{"a change at the start", []change{hasOther, edited, foundAtStart}, "waiting, catch up, remember the edit"},
+		{"no other edit has come since", []change{hasOther, editedTo(third), edited, foundAtStart, caughtUp}, editEvent},
+		{"other voters are no edit", []change{hasOther, edited, foundAtStart, votersChange, caughtUp}, editEvent},
+		{"another edit has come since", []change{hasOther, edited, foundAtStart, editedTo(third)}, "older, overtaken, accept"},
+		{"that edit was undone", []change{hasOther, edited, foundAtStart, editedTo(own, other)}, "older, overtaken, accept"},
+		{"that edit is the same", []change{hasOther, edited, foundAtStart, editedTo(own)}, "in force, overtaken, accept"},
+		{"a second start", []change{hasOther, edited, foundAtStart, restarted, editedTo(third), foundAtStart}, "older, overtaken, accept"},
+		{"the change is forced", []change{hasOther, edited, foundAtStart, editedTo(third), forcedBefore}, editEvent},
+		{"the edit was noticed before the stop", []change{hasOther, edited, waitsSinceAnHour(own), foundAtStart, editedTo(third)}, "waiting, append services given at 11:00, remember the edit"},
+		{"a single node finds a change", []change{hasOther, alone, edited, foundAtStart, editedTo(third)}, "waiting, append services"},
 
 		{"an edit contradicts the state", []change{hasOther, edited, reloaded, contradict}, "refused"},
 		{"a refusal by the same state", []change{hasOther, edited, reloaded, refusedBefore(0)}, "refused"},

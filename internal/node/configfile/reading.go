@@ -32,6 +32,7 @@ type Access struct {
 type request struct {
 	caller  context.Context // only its values are used: they name the author
 	why     string
+	force   bool // see Keeper.Force
 	noticed time.Time
 	replies []func(error)
 	logged  string // the result that was logged last
@@ -40,8 +41,17 @@ type request struct {
 // Reload asks for a reading, and returns its result. The error says why the file is not in force, or which part of it
 // needs a restart. The reading begins after the call, and goes on if ctx ends.
 func (k *Keeper) Reload(ctx context.Context, why string) error {
+	return k.await(ctx, &request{why: why})
+}
+
+// Force is Reload, but the file counts as the newest edit even if it has not changed.
+func (k *Keeper) Force(ctx context.Context, why string) error {
+	return k.await(ctx, &request{why: why, force: true})
+}
+
+func (k *Keeper) await(ctx context.Context, r *request) error {
 	result := make(chan error, 1)
-	k.ask(ctx, why, func(err error) { result <- err })
+	k.ask(ctx, r, func(err error) { result <- err })
 	select {
 	case err := <-result:
 		return err
@@ -53,13 +63,15 @@ func (k *Keeper) Reload(ctx context.Context, why string) error {
 }
 
 // Ask is Reload without a wait for the result, which is logged.
-func (k *Keeper) Ask(ctx context.Context, why string) { k.ask(ctx, why, func(error) {}) }
+func (k *Keeper) Ask(ctx context.Context, why string) { k.ask(ctx, &request{why: why}, func(error) {}) }
 
-func (k *Keeper) ask(ctx context.Context, why string, reply func(error)) {
-	r := &request{caller: context.WithoutCancel(ctx), why: why, noticed: k.eventTime()}
+func (k *Keeper) ask(ctx context.Context, r *request, reply func(error)) {
+	r.caller = context.WithoutCancel(ctx)
+	r.noticed = k.eventTime()
 	k.call(ctx, func() {
 		reloaded := lifecycle.NotifyReloading()
 		r.replies = append(r.replies, func(error) { reloaded() }, reply)
+		r.force = r.force || k.asked != nil && k.asked.force
 		r.takeOver(k.asked)
 		k.asked = r
 		k.startReading()
@@ -96,6 +108,7 @@ func (k *Keeper) startReading() {
 // takeReading replaces the waiting or refused edit by the result of a newer reading.
 func (k *Keeper) takeReading(r *request, read Reading) {
 	if k.edit != nil && k.edit != k.appending {
+		r.force = r.force || k.edit.forced && len(k.edit.request.replies) > 0 // its caller gets this result
 		r.takeOver(k.edit.request)
 	}
 	v, flaw := k.versionOf(read)
@@ -107,7 +120,8 @@ func (k *Keeper) takeReading(r *request, read Reading) {
 	}
 	v.request = r
 	v.Noticed = r.noticed
-	v.outdated = k.inUse.outdated && v.Mark == k.inUse.Mark
+	v.forced = r.force
+	v.outdated = k.inUse.outdated && v.Mark == k.inUse.Mark && !r.force
 }
 
 // versionOf puts the access rules of a reading in force. Then it returns the version to apply, or why there is none.

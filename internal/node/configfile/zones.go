@@ -81,7 +81,7 @@ func zoneTroubles(st *state.State, file state.NodeZones) []rota.Trouble {
 			return []rota.Trouble{{
 				Kind: rota.TroubleZoneDiffers, Subject: z.Name.Short(),
 				Cause:  fmt.Sprintf("zone %s in the file of this node differs from the one in force", z.Name.Short()),
-				Advice: "copy the file that was edited last to this node, or edit this file to put it in force",
+				Advice: "copy the file that was edited last to this node, or run `rota reload --force` to put this file in force",
 			}}
 		}
 	}

@@ -35,7 +35,7 @@ const maxVotes = 50_000
 
 // Edit is a configuration that a reload would put in force.
 type Edit struct {
-	Config *config.Config // nil: none, because the file was not edited
+	Config *config.Config // nil: none, because the file is in force
 	Spec   rota.Spec      // of its event, without services
 	Diff   *config.Diff
 	Notes  []string

@@ -41,20 +41,36 @@ type sourceEdits struct {
 
 // editedSources knows the versions that a node of a cluster has.
 type editedSources struct {
-	mu       sync.Mutex // guards what follows
-	stored   sourceEdits
-	unedited map[string]bool               // sources whose files were there before this node noted any edit, until they are read
-	blocks   map[string]string             // hashes, by source; nil: the configuration was not noted yet
-	files    map[string][]rota.SourceInput // as read last, by source
-	differs  map[rota.SourceInput]time.Time
+	mu      sync.Mutex // guards what follows
+	stored  sourceEdits
+	unread  map[string]uint64             // by source, until its files are read: the index for the changes found at the start
+	forces  int                           // configfile.Current.Forces, as noted last
+	blocks  map[string]string             // hashes, by source; nil: the configuration was not noted yet
+	files   map[string][]rota.SourceInput // as read last, by source
+	differs map[rota.SourceInput]time.Time
 }
 
 // kubernetesBlock stands for the hash of a block of type kubernetes. Its settings may differ from node to node, and a leader has to follow the cluster
 // with any of them.
 const kubernetesBlock = "kubernetes"
 
-// noteBlocks notes the discover blocks of the configuration, and whether it was edited.
-func (ds *Sources) noteBlocks() (err error) {
+// blockHashes returns the hashes of the discover blocks, by source.
+func blockHashes(cfg *config.Config) (blocks map[string]string, err error) {
+	blocks = map[string]string{}
+	for _, k := range cfg.Kubernetes {
+		blocks[k.Name] = kubernetesBlock
+	}
+	for _, f := range cfg.TargetFiles {
+		if blocks[f.Name], err = discover.BlockHash(f); err != nil {
+			return nil, err
+		}
+	}
+	return blocks, nil
+}
+
+// noteBlocks notes the discover blocks of the configuration, and whether it was edited. A change that the node finds at
+// its start counts as made when the node stopped, so that it undoes no edit that has come into force since then.
+func (ds *Sources) noteBlocks() error {
 	if !ds.o.Clustered {
 		return nil
 	}
@@ -62,24 +78,20 @@ func (ds *Sources) noteBlocks() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	file := ds.o.Current().File
-	cfg := file.Config
-	blocks := map[string]string{}
-	for _, k := range cfg.Kubernetes {
-		blocks[k.Name] = kubernetesBlock
+	blocks, err := blockHashes(file.Config)
+	if err != nil {
+		return err
 	}
-	for _, f := range cfg.TargetFiles {
-		if blocks[f.Name], err = discover.BlockHash(f); err != nil {
-			return err
-		}
-	}
-	now := lastEdit{fmt.Sprint(file.Mark.Meaning, " ", blocks), ds.o.Raft.State().Index()}
+	index := ds.o.Raft.State().Index()
+	now := lastEdit{fmt.Sprint(file.Mark.Meaning, " ", blocks), index}
 	if s.blocks == nil {
-		s.files, s.unedited = map[string][]rota.SourceInput{}, map[string]bool{}
-		if !ds.readSourceEdits() {
-			now.Index = 0
-			for name := range blocks {
-				s.unedited[name] = true
-			}
+		s.files, s.unread = map[string][]rota.SourceInput{}, map[string]uint64{}
+		now.Index = 0
+		if ds.readSourceEdits() {
+			now.Index = ds.o.StartIndex
+		}
+		for name := range blocks {
+			s.unread[name] = now.Index
 		}
 	}
 	s.blocks = blocks
@@ -93,7 +105,28 @@ func (ds *Sources) noteBlocks() (err error) {
 		maps.DeleteFunc(s.stored.Files, func(name string, _ map[string]lastEdit) bool { return blocks[name] == "" })
 		ds.writeSourceEdits()
 	}
+	if file.Forces != s.forces {
+		s.forces = file.Forces
+		s.markAllEdited(index)
+		ds.writeSourceEdits()
+	}
 	return nil
+}
+
+// markAllEdited lets all blocks and files count as edited after the event with this index. The caller holds the lock.
+func (s *editedSources) markAllEdited(index uint64) {
+	s.stored.Config.Index = index
+	clear(s.unread)
+	for _, files := range s.stored.Files {
+		for name, edit := range files {
+			files[name] = lastEdit{edit.Hash, index}
+		}
+	}
+	for _, files := range s.files {
+		for i := range files {
+			files[i].Index = index
+		}
+	}
 }
 
 // noteFiles notes which files of a source were edited, and returns their versions. One that cannot be used keeps its last version, so it is no edit if
@@ -110,8 +143,8 @@ func (ds *Sources) noteFiles(from *rota.FileSource, read []rota.TargetFile) []ro
 		s.stored.Files[from.Name] = map[string]lastEdit{}
 	}
 	had, index, edited := s.stored.Files[from.Name], ds.o.Raft.State().Index(), false
-	if s.unedited[from.Name] {
-		index = 0
+	if atStart, isFirstRead := s.unread[from.Name]; isFirstRead {
+		index = atStart
 	}
 	for i, x := range own {
 		if had[x.File].Hash != x.Hash {
@@ -122,7 +155,8 @@ func (ds *Sources) noteFiles(from *rota.FileSource, read []rota.TargetFile) []ro
 	if edited {
 		ds.writeSourceEdits()
 	}
-	s.files[from.Name], s.unedited[from.Name] = own, false
+	s.files[from.Name] = slices.Clone(own)
+	delete(s.unread, from.Name)
 	return own
 }
 
@@ -151,15 +185,41 @@ func (ds *Sources) writeSourceEdits() {
 }
 
 // block returns this node's version of a discover block. Its Hash is empty if it has none.
+func (ds *Sources) block(source string) rota.SourceInput {
+	s := &ds.editedSources
+	s.mu.Lock()
+	own := s.block(source)
+	s.mu.Unlock()
+	return ds.withOtherEdits([]rota.SourceInput{own})[0]
+}
+
+// block is Sources.block without the edits of other nodes. The caller holds the lock.
 func (s *editedSources) block(source string) rota.SourceInput {
+	return rota.SourceInput{Source: source, Hash: s.blocks[source], Index: s.stored.Config.Index}
+}
+
+// differingVersions returns those of this node's versions that are not in force: first the blocks, then the files.
+func (ds *Sources) differingVersions(st *state.State) []rota.SourceInput {
+	s := &ds.editedSources
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return rota.SourceInput{Source: source, Hash: s.blocks[source], Index: s.stored.Config.Index}
+	if s.blocks == nil {
+		return nil
+	}
+	var blocks, files []rota.SourceInput
+	for _, x := range st.SourceInputs() {
+		if x.File == "" {
+			blocks = append(blocks, s.block(x.Source))
+			files = append(files, s.files[x.Source]...)
+		}
+	}
+	isInForce := func(x rota.SourceInput) bool { return st.SourceInputs().InForce(x).Hash == x.Hash }
+	return slices.DeleteFunc(append(blocks, files...), isInForce)
 }
 
 // hasOlderBlock reports whether a source was added, changed or removed on another node after the configuration of this one was edited.
 func (ds *Sources) hasOlderBlock(source string) bool {
-	return ds.o.Clustered && ds.o.Raft.State().SourceInputs().HasNewer(ds.editedSources.block(source))
+	return ds.o.Clustered && ds.o.Raft.State().SourceInputs().HasNewer(ds.block(source))
 }
 
 // newInputs returns those of a node's versions that it has to put in force as leader.
@@ -174,14 +234,8 @@ func newInputs(st *state.State, own ...rota.SourceInput) []rota.SourceInput {
 	return out
 }
 
-// WatchEdits notes edits until ctx ends, also while the node does not lead. It begins when the node has the cluster's events: what was edited while it
-// was stopped counts as edited at its start.
+// WatchEdits notes edits until ctx ends, also while the node does not lead.
 func (ds *Sources) WatchEdits(ctx context.Context) error {
-	for s := ds.o.Raft.Status(); !s.StaleSince.IsZero() || s.Behind > 0; s = ds.o.Raft.Status() {
-		if clock.Pause(ctx, readFilesEvery, ds.o.Raft.Changed()) != nil {
-			return nil
-		}
-	}
 	// Without the hashes of the file, which take a second with 100,000 services, every start would look like an edit.
 	for ds.o.Current().File.Mark == (configfile.Mark{}) {
 		if clock.Pause(ctx, 100*time.Millisecond, nil) != nil {
@@ -224,8 +278,8 @@ func (ds *Sources) sourceDifferences() []rota.Trouble {
 			continue
 		}
 		var texts []string
-		own := rota.SourceInput{Source: block.Source, Hash: s.blocks[block.Source], Index: s.stored.Config.Index}
-		for _, x := range slices.Concat([]rota.SourceInput{own}, s.files[block.Source]) {
+		own := slices.Concat([]rota.SourceInput{s.block(block.Source)}, s.files[block.Source])
+		for _, x := range ds.withOtherEdits(own) {
 			older := st.SourceInputs().HasNewer(x)
 			isInForce := st.SourceInputs().InForce(x).Hash == x.Hash
 			isPending := !older && (ds.o.Leads() || st.Frozen() != nil)
@@ -257,11 +311,11 @@ func describeDifference(own rota.SourceInput, older bool) string {
 	switch {
 	case own.File == "" && older:
 		return "this block was added, changed or removed on another node, so its services stay as they are while this node leads: " +
-			"copy the configuration file of that node to this one, or edit the block here"
+			"copy the configuration file of that node to this one, or run `rota reload --force` here"
 	case own.File == "":
 		return "this block was added, changed or removed on this node, but only the leader's counts: copy the configuration file to the other nodes"
 	case older:
-		return own.Path + " on this node is older than the targets in force, so it is not used: copy the newer file to this node, or change the targets in this one"
+		return own.Path + " on this node is older than the targets in force, so it is not used: copy the newer file to this node, or run `rota reload --force` here"
 	}
 	return own.Path + " was changed on this node, but only the leader's file counts: copy it to the other nodes"
 }

@@ -64,7 +64,7 @@ func (ds *Sources) follows(now Current, source string) bool {
 	if !ds.o.Clustered { // the state has no hashes of blocks, so the block may be another than the one in force
 		return false
 	}
-	own := ds.editedSources.block(source)
+	own := ds.block(source)
 	inForce := st.SourceInputs().InForce(own).Hash
 	if inForce == "" { // an older release has stored no hash
 		return exists

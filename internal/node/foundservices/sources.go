@@ -30,10 +30,14 @@ type Options struct {
 	Name             string         // of the node
 	Dir              *damaged.Files // the data directory
 	Raft             *cluster.Node
-	Clustered        bool // the node has a cluster port
-	IsFirstStart     bool // the node has begun without a state
+	Clustered        bool   // the node has a cluster port
+	IsFirstStart     bool   // the node has begun without a state
+	StartIndex       uint64 // of the state that the last process has left
 	Leads            func() bool
 	DecisionsChanged *lifecycle.Signal
+
+	// OtherEdits returns the results of Sources.PendingEdits on the other nodes.
+	OtherEdits func() []rota.SourceInput
 
 	// Current returns the configuration in use.
 	Current func() Current
@@ -83,6 +87,8 @@ func (ds *Sources) Run(ctx context.Context) error {
 			g.Go(func() error { return err })
 			return
 		}
+		renewed := ds.renewedElsewhere() // before the plan, so that no report is missed
+		g.Go(func() error { return ds.untilRenewed(ctx, renewed) })
 		plan := ds.planSources(now)
 		g.Go(func() error { return ds.untilPlanChanges(ctx, now, plan) })
 		g.Go(func() error { ds.logServiceWarnings(ctx, now.Config); return nil })
@@ -106,7 +112,7 @@ func (ds *Sources) Run(ctx context.Context) error {
 				g.Go(func() error { ds.reconsiderAfterImports(ctx, s); return nil })
 				g.Go(func() error { ds.writeKubernetesEvents(ctx, s, name); return nil })
 				g.Go(func() error { ds.reconsiderTargets(ctx, s); return nil })
-				if inputs := newInputs(ds.o.Raft.State(), ds.editedSources.block(name)); len(inputs) > 0 {
+				if inputs := newInputs(ds.o.Raft.State(), ds.block(name)); len(inputs) > 0 {
 					g.Go(func() error {
 						ds.orderSource(ctx, "it is configured", rota.Discovered{Source: name, Inputs: inputs})
 						return nil

@@ -27,7 +27,7 @@ const readFilesEvery = 2 * time.Second
 func (ds *Sources) readTargetFiles(ctx context.Context, from rota.FileSource, applied func()) {
 	defer applied()
 	defer ds.fileTroubles.set(from.Name, "")
-	block, read := ds.editedSources.block(from.Name), ds.targetReader(ctx, &from)
+	block, read := ds.block(from.Name), ds.targetReader(ctx, &from)
 	for ctx.Err() == nil {
 		now := read()
 		st := ds.o.Raft.State()
@@ -80,7 +80,7 @@ func (ds *Sources) targetReader(ctx context.Context, from *rota.FileSource) func
 	if !from.SRV {
 		return func() targetReading {
 			files, sources, missing := config.ReadTargets(from.Paths, config.Options{})
-			return targetReading{files, ds.noteFiles(from, files), missing, func() { awaitFiles(ctx, sources) }}
+			return targetReading{files, ds.withOtherEdits(ds.noteFiles(from, files)), missing, func() { awaitFiles(ctx, sources) }}
 		}
 	}
 	records := discover.NewSRVReader(from, ds.hostNames.Lookup)

@@ -57,6 +57,7 @@ type Members struct {
 	node             Node
 	publishers       func() leader.PublisherModes // may be nil
 	facts            func() readiness.Node        // may be nil
+	sourceEdits      func() []rota.SourceInput    // may be nil
 
 	CA          *Authority
 	Others      *ClusterWatch

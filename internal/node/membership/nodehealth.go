@@ -35,6 +35,8 @@ type health struct {
 
 	Publishers leader.PublisherModes `json:"publishers,omitempty"`
 	Facts      *nodeFacts            `json:"facts,omitempty"`
+
+	SourceEdits []rota.SourceInput `json:"source_edits,omitempty"` // of discover blocks and files with targets; not in force yet
 }
 
 // health returns the health of this node.
@@ -52,7 +54,26 @@ func (ms *Members) health() *health {
 	if ms.facts != nil {
 		h.Facts = factsToSend(ms.facts())
 	}
+	if ms.sourceEdits != nil {
+		h.SourceEdits = ms.sourceEdits()
+	}
 	return &h
+}
+
+// ShareSourceEdits sets the function whose result other nodes get from SourceEdits. Call it before the node serves them.
+func (ms *Members) ShareSourceEdits(own func() []rota.SourceInput) { ms.sourceEdits = own }
+
+// SourceEdits returns the edits of discover blocks and files with targets that the other members have reported last.
+func (ms *Members) SourceEdits() (edits []rota.SourceInput) {
+	if ms.net == nil {
+		return nil
+	}
+	for _, m := range ms.raft.Members() {
+		if !m.Self {
+			edits = append(edits, ms.net.otherNodes.get(m.ID).health.SourceEdits...)
+		}
+	}
+	return edits
 }
 
 // PublisherModes returns the name of this node, and the modes of all voters by name.
