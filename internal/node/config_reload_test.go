@@ -646,3 +646,29 @@ func TestLeaderOfDiscoveredServicesStartsAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedReloadOfAnOlderFileChangesTheAccess(t *testing.T) {
+	nodetest.InModes(t, "three", nodetest.FaultsText, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		edited := last.Others()[0]
+		edited.EditFile(nodetest.FirstEdited, "192.0.2.77")
+		c.Must(edited.Reload())
+		n := inside(last)
+		was := n.current.config().API.Anonymous
+		n.file.Between(func() { // each node of these tests has the same api block
+			read := n.Load
+			n.Load = func() (*config.Config, error) {
+				cfg, err := read()
+				cfg.API.Anonymous = config.AnonymousRead
+				return cfg, err
+			}
+		})
+		last.WantRefusal("POST reload", "{}", "is older")
+		if n.current.config().API.Anonymous == was {
+			t.Error("the access is unchanged")
+		}
+		if err := n.reload(t.Context(), "SIGHUP"); err != nil {
+			t.Errorf("a signal fails, too: %v", err)
+		}
+		last.WantMetric("rota_config_last_reload_successful", 1)
+	})
+}
