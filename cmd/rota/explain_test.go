@@ -232,7 +232,7 @@ func TestExplainSaysWhatWasNotExamined(t *testing.T) {
 func TestWhatIfCommands(t *testing.T) {
 	o, f := nightOptions()
 	o.Admission = auth.Admission{LocalRole: auth.RoleAdmin}
-	o.Reload = func(context.Context) error { t.Error("a reload"); return nil }
+	o.Reload = func(context.Context, bool) error { t.Error("a reload"); return nil }
 	o.WhatIf = func(_ context.Context, q api.Question) (*api.Forecast, error) {
 		return &api.Forecast{Notes: []string{fmt.Sprint(q.Names, q.Steps, q.Client, " event:", q.Event != nil, " reload:", q.Reload)}}, nil
 	}

@@ -292,7 +292,7 @@ func TestWhoEndsItsOwnToken(t *testing.T) {
 	o := options(t, statustest.Night(t))
 	o.Listen = "127.0.0.1:0"
 	var s *Server
-	o.Reload = func(context.Context) error { return s.Admit(auth.Admission{}) }
+	o.Reload = func(context.Context, bool) error { return s.Admit(auth.Admission{}) }
 	s = server(t, o)
 	run(t, s)
 	var got []int

@@ -161,7 +161,7 @@ func TestForms(t *testing.T) {
 func TestCallerName(t *testing.T) {
 	o := options(t, statustest.Night(t))
 	name := ""
-	o.Reload = func(ctx context.Context) error {
+	o.Reload = func(ctx context.Context, _ bool) error {
 		name = CallerName(ctx)
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -47,5 +48,24 @@ func TestLongReload(t *testing.T) {
 				t.Errorf("%s: the steps are %s and %s", name, lines[0], lines[30])
 			}
 		})
+	}
+}
+
+func TestForcedReload(t *testing.T) {
+	for _, accept := range []string{"", ProgressType} {
+		for query, want := range map[string]string{"": "false", "?force=false": "false", "?force=true": "true", "?force=perhaps": "no reload"} {
+			got := "no reload"
+			o := options(t, statustest.NewLog())
+			o.Reload = func(_ context.Context, force bool) error {
+				got = strconv.FormatBool(force)
+				return nil
+			}
+			r := httptest.NewRequest(http.MethodPost, "/api/v1/reload"+query, nil)
+			r.Header.Set("Accept", accept)
+			call(server(t, o), asUnix(r))
+			if got != want {
+				t.Errorf("%q with Accept %q: got %s, want %s", query, accept, got, want)
+			}
+		}
 	}
 }
