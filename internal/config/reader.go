@@ -46,11 +46,17 @@ func (r *Reader) Share(list state.ServiceList) {
 // Load reads the configuration.
 func (r *Reader) Load() (*Config, error) { return r.load(r.o) }
 
-// Reload is Load for a node that already has a configuration, and so can refuse more. See Options.IsEdit.
+// Reload is Load for a node that already has a configuration, and so can refuse more. See Options.IsEdit. If Load would
+// accept the file, the result has the configuration beside the error, so that the node can still renew its tokens and
+// certificates.
 func (r *Reader) Reload() (*Config, error) {
 	o := r.o
 	o.IsEdit = true
-	return r.load(o)
+	c, err := r.load(o)
+	if err != nil {
+		c, _ = r.Load()
+	}
+	return c, err
 }
 
 func (r *Reader) load(o Options) (*Config, error) {

@@ -73,8 +73,8 @@ func TestOnlyEditsRefuseJoinedRecords(t *testing.T) {
 	if !strings.Contains(said(c.Warnings), "YAML joins") || !strings.Contains(said(c.Skipped), "YAML joins") {
 		t.Errorf("the start warns of %q, and keeps %q", said(c.Warnings), said(c.Skipped))
 	}
-	if _, err := reader.Reload(); err == nil {
-		t.Error("a reload accepts the file")
+	if c, err := reader.Reload(); err == nil || c == nil {
+		t.Errorf("a reload must refuse the file, and return it for its tokens; the error is %v", err)
 	}
 	if _, _, err := reader.LoadDraft(); err == nil {
 		t.Error("a trial of a draft accepts the file")

@@ -141,6 +141,8 @@ func (n *Node) reloadOnRequest(ctx context.Context, force bool) error {
 	if err != nil { // the services of a standby's file are not in force
 		return err
 	}
+	files := func() string { return n.current.config().Sources.Fingerprint() }
+	before := files()
 	if force {
 		own.tryToCatchUp(ctx) // an outdated state might have the file already
 		err = n.file.Force(ctx, "forced over the API")
@@ -150,26 +152,29 @@ func (n *Node) reloadOnRequest(ctx context.Context, force bool) error {
 	if err != nil {
 		return membership.APIError(err)
 	}
-	return own.checkFileIsInForce(ctx)
+	return own.checkFileIsInForce(ctx, force || files() != before)
 }
 
 // askLeaderTimeout limits how long a reload asks a leader that may be lost.
 const askLeaderTimeout = 3 * time.Second
 
-// tryToCatchUp fetches the newest events. Without a leader, the node goes on with the state that it has.
-func (own *ownLog) tryToCatchUp(ctx context.Context) {
+// tryToCatchUp fetches the newest events, and reports whether it has got them. Without a leader, the node goes on with
+// the state that it has.
+func (own *ownLog) tryToCatchUp(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, askLeaderTimeout)
 	defer cancel()
-	_ = own.requests.AwaitConfirmed(ctx)
+	return own.requests.AwaitConfirmed(ctx) == nil
 }
 
 // checkFileIsInForce returns an error if the file in use, or one of its discover blocks, is older than what is in force.
-func (own *ownLog) checkFileIsInForce(ctx context.Context) error {
+func (own *ownLog) checkFileIsInForce(ctx context.Context, wasEdited bool) error {
 	n := own.node
 	if !n.zones.Clustered || own.members.IsAlone() {
 		return nil
 	}
-	own.tryToCatchUp(ctx) // a follower may still lack the event of its own edit
+	if !own.tryToCatchUp(ctx) && wasEdited { // the leader has stored the edit, but this node may lack that event
+		return nil
+	}
 	mismatch := configfile.MismatchOf(own.raft.State(), n.current.config(), n.zones)
 	if parts := mismatch.Parts(); len(parts) > 0 {
 		return configfile.OlderError(parts, configfile.LastEdit(own.raft.Records(0, 0)))
@@ -226,7 +231,7 @@ func (n fileUser) Read() configfile.Reading {
 	}
 	next, err := n.Load()
 	if err != nil {
-		return configfile.Reading{Err: err}
+		return configfile.Reading{Config: next, Err: err}
 	}
 	built, err := build.After(n.State(), next, n.environment.Backend)
 	return configfile.Reading{Config: next, Built: built, Err: err, LacksRight: build.NeedsRestart(n.Limits, next)}

@@ -27,12 +27,12 @@ var commandFiles = []damaged.Loss{
 	{
 		File:   membership.ConfigMarkFile,
 		Effect: "an edit of this node's configuration file that was not yet in force may not be applied",
-		Advice: "If you had edited the file, change a setting in it again and run `rota reload`",
+		Advice: "If you had edited the file, run `rota reload --force`",
 	},
 	{
 		File:   foundservices.EditsFile,
 		Effect: "this node's latest edits of discover blocks and of files with targets may not be applied",
-		Advice: "If `rota status` reports that they differ from those in force, edit them again",
+		Advice: "If `rota status` reports that they differ from those in force, run `rota reload --force`",
 	},
 	{
 		File:   zonekeys.KeysFile,

@@ -174,7 +174,6 @@ func TestExporterLacksANumber(t *testing.T) {
 	}
 }
 
-// If nobody listens on the port, the result is unknown, or down with on_error.
 func TestExporterLosesAMetric(t *testing.T) {
 	const free, full, gone = `disk_free{on="a"} 9` + "\n", `disk_free{on="a"} 1` + "\n", ""
 	const other = `disk_free{on="b"} 9` + "\n"
@@ -208,6 +207,7 @@ func TestExporterLosesAMetric(t *testing.T) {
 	}
 }
 
+// If nobody listens on the port, the result is unknown, or down with on_error.
 func TestExporterUnreachable(t *testing.T) { bothWays(t, testExporterUnreachable) }
 
 func testExporterUnreachable(t *testing.T) {

@@ -141,7 +141,7 @@ func Next(in Input) Step {
 	}
 	s.Forced = f.forced || in.Marks.waitsWith(f) && in.Marks.Waiting.Forced
 	edited := s.Forced || in.Marks.showEdit(f)
-	if edited && in.isOvertaken() {
+	if edited && in.isOvertaken() && s.wouldUndo(in) {
 		s.Overtaken = true
 		edited = false
 	}
@@ -182,6 +182,14 @@ func (in Input) isOvertaken() bool {
 	}
 	after := in.Marks.whileWaiting(&in.File).Waiting.After
 	return after != "" && after != lastEdits(in.State, in.Zones.NodeID)
+}
+
+// wouldUndo reports whether the file differs from what is in force in more than the zones of this node. A node that got
+// the same edit as the others while it was stopped has to apply it, because each node adds a new zone for itself.
+func (s *Step) wouldUndo(in Input) bool {
+	f := &s.File
+	f.comparison = f.comparison.update(in.State, f.Config)
+	return !f.comparison.same || !reflect.DeepEqual(in.Vantages, f.comparison.with.Vantages)
 }
 
 // applies reports whether the node has to put the services and zones of the file in force.

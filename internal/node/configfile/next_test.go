@@ -156,6 +156,14 @@ func TestNext(t *testing.T) {
 			}
 		}
 	}
+	othersHaveOwnFile := func(in *Input) { // their edit adds no zone to this node
+		e, err := in.specEvent(true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		e.Given, e.Zones = noon.Add(-time.Minute), nil
+		in.State = applied(t, in.State, *e)
+	}
 	votersChange := func(in *Input) {
 		in.State = applied(t, in.State, state.Event{Kind: state.EventVantages, Vantages: []rota.Vantage{{Name: "b", Site: "b"}}})
 	}
@@ -205,7 +213,8 @@ func TestNext(t *testing.T) {
 		{"other voters are no edit", []change{hasOther, edited, foundAtStart, votersChange, caughtUp}, editEvent},
 		{"another edit has come since", []change{hasOther, edited, foundAtStart, editedTo(third)}, "older, overtaken, accept"},
 		{"that edit was undone", []change{hasOther, edited, foundAtStart, editedTo(own, other)}, "older, overtaken, accept"},
-		{"that edit is the same", []change{hasOther, edited, foundAtStart, editedTo(own)}, "in force, overtaken, accept"},
+		{"that edit is the same", []change{hasOther, edited, foundAtStart, editedTo(own)}, "in force, accept"},
+		{"that edit is the same, and has a new zone", []change{lacksZones, edited, foundAtStart, othersHaveOwnFile, caughtUp}, editEvent},
 		{"a second start", []change{hasOther, edited, foundAtStart, restarted, editedTo(third), foundAtStart}, "older, overtaken, accept"},
 		{"the change is forced", []change{hasOther, edited, foundAtStart, editedTo(third), forcedBefore}, editEvent},
 		{"the edit was noticed before the stop", []change{hasOther, edited, waitsSinceAnHour(own), foundAtStart, editedTo(third)}, "waiting, append services given at 11:00, remember the edit"},

@@ -16,7 +16,7 @@ import (
 type Reading struct {
 	Config     *config.Config // nil: Err says why the file cannot be read
 	Built      *build.Built
-	Err        error // with Config: why it cannot be built
+	Err        error // with Config: why only its access rules can be used
 	LacksRight error // which settings need rights that the process has given up
 }
 
