@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // NodeHistory is the reply of one node to a traffic.Query.
@@ -34,7 +35,7 @@ type AnswerCounts struct {
 	From      time.Time                 `json:"from" doc:"Beginning of the first of 120 steps."`
 	Until     time.Time                 `json:"until" doc:"End of the last step, which may be shorter than the others."`
 	Step      time.Duration             `json:"step_ns"`
-	Endpoints []traffic.EndpointAnswers `json:"endpoints" nullable:"false" doc:"Those with answers, summed over the nodes without an error."`
+	Endpoints []traffic.EndpointAnswers `json:"endpoints" nullable:"false" doc:"Those that are in the answer or have been answered, summed over the nodes without an error."`
 	Nodes     []CountingNode            `json:"nodes" nullable:"false" doc:"The nodes that were asked, without those that have no name server."`
 	Unasked   bool                      `json:"unasked,omitempty" doc:"There may be other nodes: standbys under a Lease cannot be asked."`
 	Uncounted []string                  `json:"uncounted" nullable:"false" doc:"Publishers of the service. rota cannot count the answers of their DNS."`
@@ -82,7 +83,7 @@ func (s *Diagnostics) Answers(ctx context.Context, in *AnswersInput) (*AnswerCou
 	ctx, cancel := context.WithTimeout(ctx, countingTimeout)
 	defer cancel()
 	replies, all := s.askNodes(ctx, q)
-	out.Nodes, out.Endpoints, out.Unasked = countingNodes(replies), sumOfNodes(replies), !all
+	out.Nodes, out.Endpoints, out.Unasked = countingNodes(replies), sumOfNodes(replies, servingNow(v.State, svc)), !all
 	return out, nil
 }
 
@@ -98,8 +99,23 @@ func countingNodes(replies []NodeHistory) (nodes []CountingNode) {
 	return nodes
 }
 
-func sumOfNodes(replies []NodeHistory) (sums []traffic.EndpointAnswers) {
-	var all []traffic.EndpointAnswers
+// servingNow returns empty counts for the endpoints in the answer, so that a name without clients shows zeros.
+func servingNow(st *state.State, svc *rota.Service) (empty []traffic.EndpointAnswers) {
+	sel := st.Selection(svc.Name)
+	if sel == nil {
+		return nil
+	}
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		if m := sel.Candidate(e.Address); m != nil && m.Serves() && !e.Alias {
+			empty = append(empty, traffic.EndpointAnswers{Endpoint: e.Address.String(), Site: e.Site})
+		}
+	}
+	return empty
+}
+
+// sumOfNodes adds the counts of the replies to all.
+func sumOfNodes(replies []NodeHistory, all []traffic.EndpointAnswers) (sums []traffic.EndpointAnswers) {
 	for _, r := range replies {
 		if r.Err == nil {
 			all = append(all, r.Endpoints...)

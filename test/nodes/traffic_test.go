@@ -57,6 +57,7 @@ func TestCountedAnswersOfACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, dir, nodetest.OneStandby, nodetest.InMode(nodetest.Raft, 3))
 		time.Sleep(15 * time.Second)
+		wantCounted(c.Nodes[1], t, "192.0.2.1=0 a b c")
 		askEach(c)
 		time.Sleep(150 * time.Second) // these queries leave the chart
 		c.SetStatus(rota.Down, nodetest.MainSite)
