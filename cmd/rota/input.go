@@ -80,6 +80,15 @@ func loadOnce(path string, o config.Options) (*config.Config, error) {
 	return cfg, nil
 }
 
+// noteLeftOut tells the user if a configuration was read without the file of its node.
+func noteLeftOut(ui *console, path string, cfg *config.Config) error {
+	if !cfg.LacksNodeFile {
+		return nil
+	}
+	return ui.note(fmt.Sprintf("note: %s was read without %s, which does not exist here. "+
+		"rota assumes a cluster, and has not checked the names, sites and addresses of its nodes\n", path, config.NodeFile))
+}
+
 // readOnce returns the text of a configuration. Like loadOnce, it also reads pipes.
 func readOnce(path string) ([]byte, error) {
 	b, err := readInput(path, source.MaxSize)

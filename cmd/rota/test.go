@@ -76,8 +76,11 @@ func failureFlags(c *cobra.Command, ui *console, g *globals) func(context.Contex
 				return exitcode.Usagef("--ignore %w", err)
 			}
 		}
-		cfg, err := g.load(config.Options{NoSecrets: true, Env: envWithoutSecrets, Positions: true})
+		cfg, err := g.load(config.Options{NoSecrets: true, Env: envWithoutSecrets, Positions: true, Checkout: true})
 		if err != nil {
+			return err
+		}
+		if err := noteLeftOut(ui, g.ConfigPath(), cfg); err != nil {
 			return err
 		}
 		if o.Nodes, err = parseNodes(*nodes, cfg); err != nil {
@@ -116,7 +119,7 @@ func parseNodes(list []string, cfg *config.Config) (nodes []scenario.Node, err e
 
 // testFileFlags adds the flags of `rota test FILE...`, and returns the function that runs it.
 func testFileFlags(c *cobra.Command, ui *console, g *globals) func(context.Context, []string, format) error {
-	o := testfile.Options{Load: loadEachOnce(), CheckReload: configfile.CheckReload}
+	o := testfile.Options{Load: loadEachOnce(ui), CheckReload: configfile.CheckReload}
 	only := c.Flags().String("run", "", "run only the tests whose names match this `REGEXP`")
 	junit := c.Flags().String("junit", "", "also write the results as JUnit XML to this `PATH`")
 	c.Flags().BoolVar(&o.Timeline, "timeline", false, "show each action and each new answer")
@@ -146,13 +149,18 @@ func testFileFlags(c *cobra.Command, ui *console, g *globals) func(context.Conte
 }
 
 // loadEachOnce returns a function that reads configurations without secrets. Many test files name the same one, and a pipe can be read only once.
-func loadEachOnce() func(string) (*config.Config, error) {
+func loadEachOnce(ui *console) func(string) (*config.Config, error) {
 	loaded := map[string]*config.Config{}
-	return func(path string) (_ *config.Config, err error) {
-		if loaded[path] == nil {
-			loaded[path], err = loadOnce(path, config.Options{NoSecrets: true, Env: envWithoutSecrets})
+	return func(path string) (*config.Config, error) {
+		if cfg := loaded[path]; cfg != nil {
+			return cfg, nil
 		}
-		return loaded[path], err
+		cfg, err := loadOnce(path, config.Options{NoSecrets: true, Env: envWithoutSecrets, Checkout: true})
+		if err != nil {
+			return nil, err
+		}
+		loaded[path] = cfg
+		return cfg, noteLeftOut(ui, path, cfg)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/unit"
 	"github.com/rota-dns/rota/internal/provider/zonefile"
 	"github.com/rota-dns/rota/internal/rota"
@@ -41,7 +42,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().BoolVar(&noSecrets, "no-secrets", false, "do not read secrets or the GeoIP database, or look for programs; use this flag to check a file that is meant for another machine")
 	c.RunE = func(_ *cobra.Command, args []string) error {
 		path := g.fileOrConfig(args)
-		o := config.Options{NoSecrets: noSecrets, IsEdit: true}
+		o := config.Options{NoSecrets: noSecrets, IsEdit: true, Checkout: true}
 		if !noSecrets {
 			o.Program, o.User, o.UnitReads = build.FindProgram, build.UserExists, direct.UnitReads(cmp.Or(as, path))
 		}
@@ -60,6 +61,13 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 			cfg, err = loadOnce(path, o)
 		}
 		if err != nil {
+			return err
+		}
+		if cfg.LacksNodeFile && needsNodeFile(path, cfg, as == "", noSecrets) {
+			return fmt.Errorf("%s: include %q: no such file. rota cannot start on this machine without it: restore the file. "+
+				"To check a checkout that is meant for other machines, use --no-secrets", path, config.NodeFile)
+		}
+		if err := noteLeftOut(ui, path, cfg); err != nil {
 			return err
 		}
 		if err := ui.note(warningText(cfg.Warnings) + problemText("note", cfg.Notes)); err != nil {
@@ -113,6 +121,20 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 		return ui.write(verdict + strings.Join(kept, ""))
 	}
 	return c
+}
+
+// needsNodeFile reports whether a configuration belongs to a node of this machine, and so is not merely a checkout.
+// isInPlace says that the file is at path already.
+func needsNodeFile(path string, cfg *config.Config, isInPlace, forOtherMachine bool) bool {
+	_, serviceReadsIt := direct.UnitText(path)
+	serviceIsMember := membership.IsMember(config.DefaultDataDir(direct.UnitEnv()))
+	switch {
+	case membership.IsMember(cfg.Node.DataDir):
+		return true
+	case serviceReadsIt:
+		return isInPlace || serviceIsMember
+	}
+	return serviceIsMember && !forOtherMachine
 }
 
 // validateGeoIP reads the database, and warns of areas that it lacks. A site without clients never fails the strict

@@ -72,6 +72,8 @@ type Config struct {
 
 	TextDigest string // of the text of the first file and the included files, wherever they lie
 
+	LacksNodeFile bool // it includes NodeFile, which does not exist; only with Options.Checkout
+
 	Positions *Positions // nil without Options.Positions
 }
 
@@ -117,6 +119,7 @@ type Options struct {
 	Selector   func(text string) error                   // why a text is no label selector of Kubernetes; nil: that is not looked at
 	Runs       bool                                      // a node runs with it: certificates that cannot be used are warned of, since it answers without them, and warnings do not have the lines of the file, which no log shows
 	IsEdit     bool                                      // the file is checked before it takes effect: a mistake that a running node may have lived with is an error, and not a warning
+	Checkout   bool                                      // NodeFile may be missing, as in a git repository; Config.LacksNodeFile then says so
 	Positions  bool                                      // fill Config.Positions
 	Now        func() time.Time                          // default time.Now
 	filesystem source.FS                                 // default: the machine's
@@ -163,6 +166,9 @@ func Parse(name string, text []byte, o Options) (*Config, error) {
 // read reads a configuration in parts, or as a whole if that finds a problem: then its errors are the same whatever was read before. open returns the text of
 // the first file.
 func read(name string, o Options, last *reloadCache, open func(*input) (string, error)) (*Config, *reloadCache, error) {
+	if o.Checkout {
+		return readCheckout(name, o, last, open)
+	}
 	if !o.Positions { // parts are not kept
 		b := newBuilder(o, last)
 		if c, err := b.load(name, open); err == nil && !b.whole && !(b.early && b.WarningsFull()) {

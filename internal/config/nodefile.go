@@ -41,6 +41,24 @@ var nodeFileKeys = []string{
 // NodeKeys are the values of NodeFile, by keys such as dns.listen.
 type NodeKeys map[string][]string
 
+// readCheckout is read for a configuration whose NodeFile may be missing. All other includes must exist.
+func readCheckout(name string, o Options, last *reloadCache, open func(*input) (string, error)) (*Config, *reloadCache, error) {
+	isMissing := false
+	o.Checkout = false
+	o.standIn = func(root *syntax.Node, pattern string) string {
+		if !isNodeFile(pattern) {
+			return ""
+		}
+		isMissing = true
+		return standIn(root, pattern)
+	}
+	c, next, err := read(name, o, last, open)
+	if err == nil {
+		c.LacksNodeFile = isMissing
+	}
+	return c, next, err
+}
+
 // SplitNodeKeys returns the keys of a valid configuration that belong to its node, and the text of the file at path without them. That text includes NodeFile;
 // its other lines are unchanged. If the configuration includes NodeFile already, the text is the same.
 func SplitNodeKeys(path string, text []byte, o Options) (shared []byte, own NodeKeys, err error) {

@@ -55,10 +55,13 @@ func (p *Parser) include(root, pattern *Node) *Node {
 	lacksFolder := errors.Is(err, fs.ErrNotExist)
 	lacksNamedFile := err == nil && len(paths) == 0 && !HasWildcard(pattern.Text)
 	isMissing := lacksFolder || lacksNamedFile
+	var standIn string
+	if isMissing && p.o.StandIn != nil {
+		standIn = p.o.StandIn(root, pattern.At.Pattern(pattern.Text))
+	}
 	switch {
-	case isMissing && p.o.StandIn != nil:
-		text := p.o.StandIn(root, pattern.At.Pattern(pattern.Text))
-		return p.merge(root, cmp.Or(p.Load(pattern.At.Path(pattern.Text), text), &Node{Kind: Null}), "")
+	case standIn != "":
+		return p.merge(root, cmp.Or(p.Load(pattern.At.Path(pattern.Text), standIn), &Node{Kind: Null}), "")
 	case errors.Is(err, filepath.ErrBadPattern):
 		p.in.Fail(pattern.At, "", "include %q: malformed pattern", pattern.Text)
 		return root

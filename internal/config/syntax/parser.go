@@ -18,7 +18,8 @@ type Options struct {
 	Lenient bool
 	// PerPart has the services left out of the tree, and kept as parts of about so many. 0: they stay in the tree.
 	PerPart uint32
-	// StandIn returns the text to read instead of an include that does not exist. If it is nil, that is an error.
+	// StandIn returns the text to read instead of an include that does not exist. If it is nil, or
+	// returns no text, the missing include is an error.
 	StandIn func(root *Node, pattern string) string
 
 	// For messages.
