@@ -590,12 +590,18 @@ func TestDoctorNamesTheBrokenLink(t *testing.T) {
 // With a key for only rota's names, --write makes a real change, and leaves the zone as it was.
 func TestDoctorWritesWithANarrowKey(t *testing.T) {
 	t.Parallel()
+	for _, kind := range []peers.Kind{peers.BIND, peers.Knot} {
+		t.Run(string(kind), func(t *testing.T) { writeWithANarrowKey(t, kind) })
+	}
+}
+
+func writeWithANarrowKey(t *testing.T, kind peers.Kind) {
 	texts := map[string]string{"owned.org.": "www 30 A 192.0.2.1\n" + fenceLine(1), "new.org.": "www 3600 A 192.0.2.1\n", "empty.org.": ""}
 	var zones []peers.Zone
 	for zone, text := range texts {
 		zones = append(zones, peers.Zone{Name: zone, Text: text, Only: []string{"www." + zone, "api." + zone, "_rota." + zone}})
 	}
-	b := peers.Start(t, peers.BIND, peers.Config{Zones: zones})
+	b := peers.Start(t, kind, peers.Config{Zones: zones})
 	withoutSOA := func(zone string) []string {
 		return slices.DeleteFunc(b.Dump(zone), func(record string) bool { return strings.Contains(record, "SOA") })
 	}

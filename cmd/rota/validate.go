@@ -77,7 +77,11 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 			return fmt.Errorf("%s has %s", path, humanize.Count(len(cfg.Warnings), "warning"))
 		}
 		if !noSecrets {
-			if err := unit.CheckStart(path, cfg); err != nil {
+			err := unit.CheckStart(path, cfg)
+			if as != "" && errors.Is(err, unit.ErrNoCluster) && unit.AwaitsCluster() { // the file has to come before the join
+				err = ui.note("note: " + unit.ErrNoCluster.Error() + "\n")
+			}
+			if err != nil {
 				return fmt.Errorf("%s: %w", path, err)
 			}
 			if err := validateGeoIP(ui, cfg, strict); err != nil {

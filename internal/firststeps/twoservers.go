@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // Pair is the setup with two servers: rota runs on a server of a service, so a second node on another server has to
 // write the failover when this machine dies. The zero Pair means that there is no such setup.
 type Pair struct {
 	Own, Other netip.Addr
-	OnStandby  bool // this machine is the main server of no service, so its own death needs no failover
+	Third      netip.Addr // a further server, if there is one. Three nodes keep a leader when one of them dies
+	OnStandby  bool       // this machine is the main server of no service, so its own death needs no failover
 }
 
 // FindPair returns the first service's pair, if this machine has one of its addresses, and another server has an
@@ -22,10 +24,15 @@ func FindPair(services []Service, machine []netip.Addr) Pair {
 		for _, isOtherFamily := range []func(netip.Addr) bool{netip.Addr.Is6, netip.Addr.Is4} {
 			family := slices.DeleteFunc(slices.Concat(s.Addresses, s.Standbys), isOtherFamily)
 			own := slices.IndexFunc(family, isOwn)
-			other := slices.IndexFunc(family, func(a netip.Addr) bool { return !isOwn(a) })
-			if own >= 0 && other >= 0 {
-				return Pair{Own: family[own], Other: family[other], OnStandby: !isMain}
+			others := slices.DeleteFunc(slices.Clone(family), isOwn)
+			if own < 0 || len(others) == 0 {
+				continue
 			}
+			p := Pair{Own: family[own], Other: others[0], OnStandby: !isMain}
+			if len(others) > 1 {
+				p.Third = others[1]
+			}
+			return p
 		}
 	}
 	return Pair{}
@@ -34,8 +41,15 @@ func FindPair(services []Service, machine []netip.Addr) Pair {
 // Exists reports whether there is a setup with two servers.
 func (p Pair) Exists() bool { return p.Own.IsValid() }
 
-// Explanation says whether a second node is needed, and where.
+// HasThird reports whether the service has enough servers for three nodes.
+func (p Pair) HasThird() bool { return p.Third.IsValid() }
+
+// Explanation says whether further nodes are needed, and where.
 func (p Pair) Explanation() string {
+	if p.HasThird() {
+		return fmt.Sprintf("This machine is the server %s. To keep rota running while this server is down, "+
+			"run rota on %s and %s too.", p.Own, p.Other, p.Third)
+	}
 	if p.OnStandby {
 		return fmt.Sprintf("This machine is the standby %s, so a failover needs no second node. "+
 			"A second node on %s keeps rota running while the standby is down.", p.Own, p.Other)
@@ -57,31 +71,42 @@ func (p Pair) Obstacle(isDNSHere bool) Finding {
 	return f
 }
 
-// SystemdSteps says how to add the second server, after the service runs on this machine.
+// SystemdSteps says how to add the other servers, after the service runs on this machine.
 func (p Pair) SystemdSteps(services []Service) string {
 	if !p.Exists() {
 		return ""
 	}
-	host := p.Other.String()
-	if p.Other.Is6() {
-		host = "'[" + host + "]'"
+	others, names, uses := []netip.Addr{p.Other}, p.Other.String(), ""
+	if p.HasThird() {
+		others, names, uses = append(others, p.Third), names+" and "+p.Third.String(), " --uses 2"
 	}
-	return fmt.Sprintf(`# Then install rota on %[2]s, and open TCP port 3648 between the servers. Continue here:
-rota cluster bootstrap --systemd --advertise %[1]s
-scp rota.join %[3]s:
-rm rota.join
-# On %[2]s, as root:
-rota cluster join --systemd @rota.join --advertise %[2]s
+	var copies, joins strings.Builder
+	for _, other := range others {
+		host := other.String()
+		if other.Is6() {
+			host = "'[" + host + "]'"
+		}
+		fmt.Fprintf(&copies, "scp rota.join %s:\n", host)
+		fmt.Fprintf(&joins, `# On %[1]s, as root:
+rota cluster join --systemd @rota.join --advertise %[1]s
 rm rota.join
 rota cluster verify
-%[4]s
-`, p.Own, p.Other, host, DoctorCommand(services))
+%[2]s
+`, other, DoctorCommand(services))
+	}
+	return fmt.Sprintf(`# Then install rota on %s, and open TCP port 3648 between the servers. Continue here:
+rota cluster bootstrap --systemd --advertise %s%s
+%srm rota.join
+%s`, names, p.Own, uses, &copies, &joins)
 }
 
 // ManualSteps is SystemdSteps without systemd. config is the path of the file, as a word for a shell.
 func (p Pair) ManualSteps(config string) string {
 	if !p.Exists() {
 		return ""
+	}
+	if p.HasThird() {
+		return fmt.Sprintf("# Then add nodes on %s and %s: see \"Create a cluster without systemd\" in docs/guides/cluster.md\n", p.Other, p.Third)
 	}
 	const port = 3648
 	return fmt.Sprintf(`# Then copy the file and its key to %[1]s, and open TCP port %[2]d between the servers.

@@ -65,7 +65,9 @@ func (p *Provider) doctorTrial(z *ProviderZone) writetrial.Trial {
 // at a name that rota needs anyway.
 func (p *Provider) trialFindings(ctx context.Context, z *ProviderZone) []firststeps.Finding {
 	steps := p.runTrial(ctx, p.doctorTrial(z), z)
-	isNarrowKey := len(steps) == 1 && steps[0].Err != nil && provider.ReasonOf(steps[0].Err).Disallowed()
+	// Knot's refusal is unsigned, so the trial has also removed what it might have written.
+	isDisallowed := steps[0].Err != nil && provider.ReasonOf(steps[0].Err).Disallowed()
+	isNarrowKey := isDisallowed && !writetrial.Failed.In(steps[1:])
 	if !isNarrowKey || len(p.Primaries()) == 0 {
 		return stepFindings(z, steps)
 	}

@@ -37,7 +37,8 @@ func (r *run) prepareSecondNode(ctx context.Context, services []firststeps.Servi
 		if _, known := isHere[server]; !known {
 			isHere[server] = direct.IsOnMachine(ctx, server, r.machineAddresses())
 		}
-		if isHere[server] || !direct.CanWriteAlone(s) {
+		survivorsWrite := pair.HasThird() || direct.CanWriteAlone(s)
+		if isHere[server] || !survivorsWrite {
 			texts = append(texts, r.Screen.Finding(pair.Obstacle(isHere[server])))
 			continue
 		}

@@ -60,3 +60,31 @@ func TestInitOnOneOfTwoServers(t *testing.T) {
 		}
 	}
 }
+
+// Three nodes keep a leader, so they also suit a provider that two nodes cannot use.
+func TestInitOnOneOfThreeServers(t *testing.T) {
+	t.Parallel()
+	servers := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("192.0.2.3")}
+	steps := []string{"--advertise 192.0.2.2 --uses 2\n", "@rota.join --advertise 192.0.2.1\n", "@rota.join --advertise 192.0.2.3\n"}
+	for name, c := range map[string]struct {
+		provider string
+		systemd  bool
+		says     []string
+	}{
+		"a provider for two nodes":   {"cloudflare", true, steps},
+		"a provider for three nodes": {"hetzner", true, steps},
+		"without systemd":            {"cloudflare", false, []string{"add nodes on 192.0.2.1 and 192.0.2.3"}},
+	} {
+		var out strings.Builder
+		note := func(text string) error { out.WriteString(text); return nil }
+		r := run{Options: Options{Note: note, Machine: servers[1:2], Systemd: c.systemd, Output: "rota.yaml"}}
+		services := []firststeps.Service{{Name: "www.example.org.", Zone: "example.org.", Addresses: servers, Provider: c.provider, Key: "file:key"}}
+		r.prepareSecondNode(t.Context(), services)
+		said := out.String() + r.nextSteps(services)
+		for _, want := range c.says {
+			if !strings.Contains(said, want) || strings.Contains(said, "second node") || strings.Contains(said, "two nodes") {
+				t.Errorf("%s: want %q, and nothing about two nodes, in\n%s", name, want, said)
+			}
+		}
+	}
+}

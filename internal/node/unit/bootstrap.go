@@ -38,8 +38,13 @@ func Bootstrap(ctx context.Context, o BootstrapOptions, say Say) (j *JoinFile, e
 		return nil, err
 	}
 	dir := cfg.Node.DataDir
+	if dir == config.DefaultDataDir(options().Env) { // systemd gives this directory to the service at its start
+		if err := os.MkdirAll(realDataDir(dir), 0o700); err != nil {
+			return nil, err
+		}
+	}
 	if _, err := os.Stat(dir); err != nil {
-		return nil, fmt.Errorf("the service has no data directory: run `systemctl start rota` first: %w", err)
+		return nil, fmt.Errorf("node.data_dir: %w: create that directory, and let the service write to it", err)
 	}
 	member := membership.IsMember(dir)
 
@@ -127,6 +132,26 @@ func Bootstrap(ctx context.Context, o BootstrapOptions, say Say) (j *JoinFile, e
 	return j, nil
 }
 
+// ErrNoCluster says that a node is configured for a cluster, but has neither created nor joined one.
+var ErrNoCluster = errors.New("cluster.election is raft, but this node is in no cluster. " +
+	"Run `rota cluster bootstrap --systemd` on the first node, and `rota cluster join --systemd @FILE` on the others")
+
+// AwaitsCluster reports whether the installed configuration is still that of the package, or is meant for a cluster.
+// Otherwise the service works as a single node, which the configuration of a cluster would stop.
+func AwaitsCluster() bool {
+	text, err := os.ReadFile(firststeps.UnitConfig)
+	if err != nil {
+		return errors.Is(err, os.ErrNotExist)
+	}
+	if firststeps.Unconfigured(string(text)) {
+		return true
+	}
+	o := options()
+	o.NoSecrets, o.Checkout = true, true
+	cfg, err := config.Parse(firststeps.UnitConfig, text, o)
+	return err == nil && cfg.Cluster.Election == config.Raft
+}
+
 // CheckStart returns an error if the service could not start with a configuration, because of the node's address or its membership. It returns nil
 // if the service does not read this file.
 func CheckStart(path string, cfg *config.Config) error {
@@ -144,8 +169,7 @@ func CheckStart(path string, cfg *config.Config) error {
 	case cfg.Cluster.Election != config.Raft, membership.IsMember(dir), joins: // a token names other nodes, and the route to them gives the address
 		return nil
 	case cfg.Cluster.CertFile == "" && !bootstraps && !membership.BootstrapRequested(dir):
-		return errors.New("rota could not start: cluster.election is raft, but this node is in no cluster. Run `rota cluster bootstrap --systemd` on the first node, " +
-			"and `rota cluster join --systemd @FILE` on the others")
+		return fmt.Errorf("rota could not start: %w", ErrNoCluster)
 	}
 	if _, err := membership.Advertised(cfg.Cluster, cfg.Cluster.Join...); err != nil {
 		return fmt.Errorf("rota could not start: %w", err)
