@@ -47,11 +47,7 @@ func bootMachinesWith(t *testing.T, dir, firstSteps string, others ...string) ma
 		s := startShell(t, exec.Command(root+"/scripts/boot", dir, "bash", "--noprofile", "--norc"))
 		m[name] = s
 		s.must(t, name, "hostname "+name+" && . ./"+script)
-		out, err := exec.Command("pgrep", "-P", strconv.Itoa(s.shell.Process.Pid), "-x", "nsenter").Output()
-		if err != nil {
-			t.Fatalf("no process in the network of %s: %v", name, err)
-		}
-		return strings.TrimSpace(string(out))
+		return childOf(t, strconv.Itoa(s.shell.Process.Pid), "nsenter") // it is in the network of the machine
 	}
 	router := boot("ams", "start.sh")
 	m["ams"].must(t, "the name of the node", "systemctl stop rota && hostname ams && install_rota") // start.sh sets another one
@@ -74,6 +70,16 @@ func bootMachinesWith(t *testing.T, dir, firstSteps string, others ...string) ma
 	}
 	m["ams"].must(t, "a resolver for all", `sed -i 's/^options {/& allow-recursion { any; };/' /etc/bind/named.conf.options && rndc reconfig`)
 	return m
+}
+
+// childOf returns the id of a process's child that runs a program.
+func childOf(t *testing.T, pid, program string) string {
+	t.Helper()
+	out, err := exec.Command("pgrep", "-P", pid, "-x", program).Output()
+	if err != nil {
+		t.Fatalf("the process %s has not started %s: %v", pid, program, err)
+	}
+	return strings.TrimSpace(string(out))
 }
 
 var (

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -51,24 +50,10 @@ func buildWithRaceDetector(t testing.TB) string {
 	return path
 }
 
-// buildReleased returns the program of a commit from the history of this repository. It stays in the user's cache, because a commit never changes.
+// buildReleased is peers.Released while no other build runs.
 func buildReleased(t *testing.T, commit string) string {
 	t.Helper()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	// With -trimpath, Go can use the packages that it has compiled in another folder. The program gets its name when it is complete: a build may be
-	// interrupted, and other runs use the same cache.
-	const script = `git -C ../.. archive "$1" | tar -x -C "$2"
-		CGO_ENABLED=0 go build -C "$2" -trimpath -ldflags='-s -w' -o "$0.$$" ./cmd/rota
-		mv "$0.$$" "$0"`
-	path, err := program(filepath.Join(cache, "rota-tests", "releases", runtime.GOARCH), commit, script, commit, t.TempDir())
-	if err != nil {
-		if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
-			t.Skipf("this checkout lacks the released commit %s", commit)
-		}
-		t.Fatal(err)
-	}
-	return path
+	programs.mu.Lock()
+	defer programs.mu.Unlock()
+	return peers.Released(t, commit)
 }

@@ -11,7 +11,7 @@
 //   - Kubernetes: kubernetes.go, gatewayapi.go, helm.go
 //   - Networks and system calls: namespace.go, offline_linux.go, system_linux.go, system_other.go
 //   - Settings of a test run: memory.go, testcache.go
-//   - The program under test: rota.go
+//   - The program under test, and its releases: rota.go, released.go
 package peers
 
 import (

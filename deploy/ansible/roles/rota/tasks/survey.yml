@@ -1,0 +1,56 @@
+# Finds out what each machine has, and installs the package where that disturbs no cluster.
+
+- name: Look for a cluster's data
+  # A member has its certificates. If it has lost them, its state still lists the nodes.
+  ansible.builtin.shell: |
+    for dir in /var/lib/private/rota /var/lib/rota; do
+      if [ -e $dir/link ] || rota cluster snapshot inspect $dir/state.json -o json | grep -q '"nodes": *[1-9]'; then
+        echo found
+      fi
+    done
+  register: rota_data
+  changed_when: false
+
+- name: Remember which hosts have a cluster's data
+  ansible.builtin.set_fact:
+    rota_has_data: "{{ 'found' in rota_data.stdout_lines }}"
+
+- name: Check that a new cluster cannot become a second cluster
+  ansible.builtin.assert:
+    that: rota_members or not rota_unseen
+    fail_msg: >-
+      This run has not seen {{ rota_unseen | join(', ') }}, where a cluster's data may be, so it creates no cluster.
+      Run the playbook for all hosts of the group {{ rota_group }} at once.
+    quiet: true
+  vars:
+    rota_unseen: "{{ groups[rota_group] | difference(ansible_play_batch) }}"
+  run_once: true
+
+- name: Check that the configuration includes node.yaml
+  ansible.builtin.assert:
+    that: rota_config_text is search('(?m)^[^#\\n]*\\bnode[.]yaml')
+    fail_msg: "Add `include: node.yaml` to {{ rota_config }}, because the role writes each node's settings to that file."
+    quiet: true
+  run_once: true
+
+- name: Copy the package
+  ansible.builtin.copy:
+    src: "{{ rota_package }}"
+    dest: "{{ rota_package_copy }}"
+    mode: "0644"
+
+- name: Compare the package with the installed version
+  ansible.builtin.shell: |
+    wanted=$(dpkg-deb --field {{ rota_package_copy }} Version) || exit
+    case $(dpkg-query --show --showformat '${db:Status-Status} ${Version}' rota) in
+    "installed $wanted") echo current ;;
+    installed*) echo different ;;
+    *) echo missing ;;
+    esac
+  register: rota_installed
+  changed_when: false
+
+- name: Install the package on new machines
+  ansible.builtin.apt:
+    deb: "{{ rota_package_copy }}"
+  when: rota_installed.stdout == 'missing' or (rota_installed.stdout == 'different' and not rota_has_data)
