@@ -76,6 +76,7 @@ func (i interval) overlap(o interval) time.Duration {
 }
 
 func TestIncidentsAgreeWithAvailability(t *testing.T) {
+	testhelp.Long(t)
 	t.Parallel()
 	for run := range uint64(testhelp.Size(2, 20)) {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
