@@ -47,6 +47,17 @@ func TestAnsible(t *testing.T) {
 		t.Errorf("the second run has changed something:\n%s", out)
 	}
 
+	t.Log("a malformed secret, and another data directory")
+	const secret = "sha256sum /etc/rota/bind.key*"
+	secrets := a.onAll(secret)
+	a.write("host_vars/sto.yml", "rota_secrets: {bind.key: nonsense}")
+	a.fail("bind.key")
+	if now := a.onAll(secret); !slices.Equal(now, secrets) {
+		t.Errorf("the secrets were %q, and are now %q", secrets, now)
+	}
+	a.write("host_vars/sto.yml", "rota_node: {node: {data_dir: /srv/rota}}")
+	a.fail("supports neither node.data_dir")
+
 	t.Log("an edit that is invalid on one machine, and then a valid edit")
 	a.write("rota.yaml", edited)
 	a.write("host_vars/sto.yml", "rota_node: {dns: {lisen: ':53'}}")

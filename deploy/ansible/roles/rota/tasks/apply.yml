@@ -24,6 +24,17 @@
   delay: 2
   changed_when: false
 
+- name: Check that all nodes are in the same cluster
+  ansible.builtin.assert:
+    that: rota_clusters | unique | length == 1
+    fail_msg: "The hosts {{ ansible_play_batch }} are in the clusters {{ rota_clusters }}. Read docs/repair/recovery.md."
+    quiet: true
+  vars:
+    rota_clusters: >-
+      {{ ansible_play_batch | map('extract', hostvars, ['rota_status', 'stdout']) | map('from_json')
+         | map(attribute='cluster') | list }}
+  run_once: true
+
 - name: Decide which nodes need an upgrade or a restart
   ansible.builtin.set_fact:
     rota_needs_upgrade: "{{ rota_is_outdated }}"

@@ -5,7 +5,9 @@
     content: "{{ rota_secrets[item] | string }}"
     dest: /etc/rota/{{ item }}
     mode: "0600"
+    backup: true
   loop: "{{ rota_secrets | list }}"
+  register: rota_saved_secrets
   no_log: true
   diff: false
 
@@ -23,10 +25,19 @@
       trap 'rm -f /etc/rota/node.yaml.draft.tmp' EXIT
       (umask 022; printf %s {{ rota_node_text | quote }} >/etc/rota/node.yaml.draft.tmp) || exit
       rota validate --as /etc/rota/rota.yaml -
-    stdin: "{{ rota_config_text | regex_replace('\\bnode[.]yaml', 'node.yaml.draft.tmp') }}"
+    stdin: "{{ rota_config_text | regex_replace('(?<![\\w.-])node[.]yaml', 'node.yaml.draft.tmp') }}"
   register: rota_validation
   changed_when: false
   failed_when: false
+  no_log: true
+
+# A node would otherwise read a malformed secret at its next start.
+- name: Restore the old secrets if the configuration is invalid anywhere, and otherwise delete them
+  ansible.builtin.command:
+    argv: "{{ ['mv', item.backup_file, item.dest] if rota_is_invalid else ['rm', item.backup_file] }}"
+  vars:
+    rota_is_invalid: "{{ ansible_play_batch | map('extract', hostvars, ['rota_validation', 'rc']) | max > 0 }}"
+  loop: "{{ rota_saved_secrets.results | selectattr('backup_file', 'defined') | list }}"
   no_log: true
 
 - name: Stop if the configuration is invalid
@@ -39,11 +50,13 @@
     content: "{{ rota_node_text }}"
     dest: /etc/rota/node.yaml
     mode: "0644"
+    backup: true # a file that was written by hand may have settings that rota_node lacks
+  diff: false
 
+# The package has created this file, and the file keeps its owner and its mode.
 - name: Install rota.yaml
   ansible.builtin.copy:
     src: "{{ rota_config }}"
     dest: /etc/rota/rota.yaml
-    mode: "0644"
   diff: false # the file may contain a secret; `rota config diff` hides those
   register: rota_config_copy

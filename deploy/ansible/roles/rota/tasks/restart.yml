@@ -18,7 +18,7 @@
         state: restarted
       when: not hostvars[rota_host].rota_needs_upgrade
 
-    # The nodes that still wait for their restart may report that as a problem, so only further problems count.
+    # The nodes that still wait for their restart report that as a problem, so only further problems count.
     - name: Verify the cluster after the restart of {{ rota_host }}
       ansible.builtin.command: rota cluster verify -o json
       register: rota_after
@@ -26,7 +26,9 @@
         - rota_after.stdout != ''
         - (rota_after.stdout | from_json).members | rejectattr('answers') | list == []
         - (rota_after.stdout | from_json).members | selectattr('behind') | list == []
-        - (rota_after.stdout | from_json).problems | length <= (rota_before.stdout | from_json).problems | length
+        - >-
+          (rota_after.stdout | from_json).problems | reject('search', 'restart') | list | length
+          <= (rota_before.stdout | from_json).problems | reject('search', 'restart') | list | length
       retries: 30
       delay: 2
       changed_when: false

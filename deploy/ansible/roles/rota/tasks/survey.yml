@@ -1,5 +1,32 @@
 # Finds out what each machine has, and installs the package where that disturbs no cluster.
 
+- name: Check that all hosts belong to one cluster's group
+  ansible.builtin.assert:
+    that: ansible_play_batch | difference(groups[rota_group]) == []
+    fail_msg: "This run has hosts outside the group {{ rota_group }}. Run the playbook for one cluster at a time, with --limit."
+    quiet: true
+  run_once: true
+
+# With another data directory, the role would miss a cluster's data, and create a second cluster.
+# A draft would take the place of its file in `rota reload --dry-run`.
+- name: Look for files that the role cannot manage
+  ansible.builtin.shell: |
+    grep -ls '^[^#]*data_dir' /etc/rota/rota.yaml /etc/rota/node.yaml
+    find /etc/rota -name '*.draft.tmp' 2>/dev/null
+    true
+  register: rota_obstacles
+  changed_when: false
+
+- name: Check that the role can manage this installation
+  ansible.builtin.assert:
+    that:
+      - rota_obstacles.stdout == ''
+      - (rota_config_text ~ '\n' ~ rota_node_text) is not search('(?m)^[^#\\n]*data_dir')
+    fail_msg: >-
+      The role supports neither node.data_dir nor drafts. Move the data to /var/lib/rota and remove that key,
+      and delete each draft. Look at: {{ rota_obstacles.stdout_lines or [rota_config, 'rota_node'] }}
+    quiet: true
+
 - name: Look for a cluster's data
   # A member has its certificates. If it has lost them, its state still lists the nodes.
   ansible.builtin.shell: |
@@ -28,7 +55,7 @@
 
 - name: Check that the configuration includes node.yaml
   ansible.builtin.assert:
-    that: rota_config_text is search('(?m)^[^#\\n]*\\bnode[.]yaml')
+    that: rota_config_text is search('(?m)^[^#\\n]*(?<![\\w.-])node[.]yaml')
     fail_msg: "Add `include: node.yaml` to {{ rota_config }}, because the role writes each node's settings to that file."
     quiet: true
   run_once: true
