@@ -33,17 +33,19 @@ func TestIncidentsOnPages(t *testing.T) {
 }
 
 func TestListedIncidentNamesItsServices(t *testing.T) {
-	shop := incident.ServiceImpact{Service: "shop.test", Impact: incident.ImpactOutage, Affected: time.Minute}
 	www := incident.ServiceImpact{Service: "www.test", Impact: incident.ImpactNone}
-	both := []incident.ServiceImpact{shop, www}
+	both := []incident.ImpactGroup{
+		{Text: "Outage for 60s", Services: []string{"shop.test"}},
+		{Text: "No impact", Services: []string{"www.test"}},
+	}
 	for _, c := range []struct {
 		listed incident.Incident
 		want   []string
 	}{
 		{incident.Incident{Services: []string{"shop.test"}, ServiceCount: 1}, []string{"shop.test"}},
-		{incident.Incident{Impacts: both}, []string{"Outage for", ": shop.test", "No impact: www.test", "!more names"}},
-		{incident.Incident{Impacts: both, ServiceCount: 50}, []string{"more names"}},
-		{incident.Incident{Impacts: both, ServiceImpact: &www}, []string{"!shop.test"}},
+		{incident.Incident{Groups: both}, []string{"Outage for", ": shop.test", "No impact: www.test", "!Further names"}},
+		{incident.Incident{Groups: both, ServiceCount: 50}, []string{"Further names: 48 more"}},
+		{incident.Incident{Groups: both, ServiceImpact: &www}, []string{"!shop.test"}},
 	} {
 		var page strings.Builder
 		if err := latestIncidents(&frame{}, []incident.Incident{c.listed}).Render(t.Context(), &page); err != nil {

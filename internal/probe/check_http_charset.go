@@ -12,16 +12,16 @@ import (
 
 // decode adds the text of a body that declares another charset than UTF-8, because patterns are written in UTF-8.
 func (r *run) decode(a httpResponse) httpResponse {
+	if !slices.ContainsFunc(a.body, dependsOnCharset) {
+		return a
+	}
 	r.offloadLarge(len(a.body), func() { a.decoded = inDeclaredCharset(a.body, a.value("Content-Type")) })
 	return a
 }
 
 // inDeclaredCharset converts a body from the charset that its byte order mark, its Content-Type or its meta element
-// declares. It returns nil if there is no such declaration, or nothing to convert.
+// declares. It returns nil if there is no such declaration.
 func inDeclaredCharset(body []byte, contentType string) []byte {
-	if !slices.ContainsFunc(body, dependsOnCharset) {
-		return nil
-	}
 	declared, name, _ := charset.DetermineEncoding(body, contentType)
 	isGuess := declared == charmap.Windows1252 // the library's default; it wraps every encoding that a page has named
 	if isGuess || name == "utf-8" {
