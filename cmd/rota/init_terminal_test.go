@@ -32,7 +32,7 @@ func TestFirstStepsOnATerminal(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{initWWW + " --server=" + b.Addr(), grant + `.*\nrota init www[^\n]* --output [^\n]*\n\nrota: no file was written`},
 		{initWWW + " --delegate", `\nrota doctor --config /.*\n\n\S+\sis\swritten[^#]*\z`},
-		{"init *.example.org --endpoint=192.0.2.1 --delegate --output=-", `--check '{type: https, host: www.example.org}'\n\z`},
+		{"init *.example.org --endpoint=192.0.2.1 --delegate --output=-", `\n    check: {type: https, host: rota-check.example.org}\n`},
 		{"doctor --config=" + configWith(peers.KeyFile(t)), `PROBLEM: {4}zone.*` + grant + `.*\n\d problems? found\n\z`},
 		{"doctor --config=" + configWith("none.key"), grant + `.*no\ssuch\sfile`},
 	} {
