@@ -106,8 +106,10 @@ func describeEdit(e *state.Event) string {
 func LastEdit(records []explain.Record) *state.Event {
 	for _, r := range slices.Backward(records) {
 		e := &r.Event
-		changesFile := e.Spec != nil || e.Edit != nil || e.Zones != nil && e.Zones.Edited
-		if r.Refused == "" && (e.Kind == state.EventRestore || e.Kind == state.EventSpec && changesFile) {
+		changesServices := e.Spec != nil || e.Edit != nil
+		changesZones := e.Zones != nil && e.Zones.Edited
+		isEdit := e.Kind == state.EventSpec && (changesServices || changesZones)
+		if r.Refused == "" && (isEdit || e.Kind == state.EventRestore) {
 			return e
 		}
 	}
