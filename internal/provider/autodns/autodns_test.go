@@ -444,7 +444,7 @@ func TestWaitingIsNotTimeout(t *testing.T) {
 		done := make(chan error, 3)
 		for range cap(done) {
 			go func() {
-				_, err := b.(*rest.Backend).Driver.Zones(t.Context())
+				_, err := b.(*rest.Backend).Driver.(*driver).search(t.Context(), "", onlyOwn)
 				done <- err
 			}()
 		}
