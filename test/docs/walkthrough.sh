@@ -44,7 +44,8 @@ cloudflare() {
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mock -addext subjectAltName=DNS:api.cloudflare.com -keyout api.key -out api.crt || return
 	cat api.crt >>/etc/ssl/certs/ca-certificates.crt
 	echo '192.0.2.53 api.cloudflare.com' >>/etc/hosts
-	systemd-run --same-dir -E "WWW=${*:-192.0.2.10 192.0.2.11}" /mnt/cloudflare -test.run=TestServe -test.v
+	# The mock is a test program, which would otherwise leave this machine's network for an empty one.
+	systemd-run --same-dir -E ROTA_TESTS_OFFLINE=inherited -E "WWW=${*:-192.0.2.10 192.0.2.11}" /mnt/cloudflare -test.run=TestServe -test.v
 	timeout 900 sh -c 'until curl -s https://api.cloudflare.com/; do sleep 0.1; done' || return
 }
 

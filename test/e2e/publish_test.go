@@ -362,8 +362,9 @@ func TestRegistry(t *testing.T) {
 	n := newNode(t, config)
 	n.launch()
 	eventually(t, "it says what is not its own", func() bool {
-		out, _ := n.try("status")
-		return strings.Contains(out, "somebody") && strings.Contains(out, "rota import")
+		all, _ := n.try("status")
+		one, _ := n.try("status", "www.example.org") // The two names have different causes, so the advice stands here.
+		return strings.Contains(all, "somebody") && strings.Contains(one, "rota import")
 	})
 	if got, _ := askPatiently(nil, b.Addr(), service, dns.TypeA); !slices.Equal(got, []string{"127.0.0.9"}) {
 		t.Errorf("www is %v before the import", got)
