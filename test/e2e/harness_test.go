@@ -273,6 +273,7 @@ func (n *node) try(args ...string) (string, error) {
 	var out bytes.Buffer
 	c.Stdout, c.Stderr = &out, &out
 	x := launch(n.t, n.machine, c)
+	defer x.killIfItHangs(n.t)()
 	<-x.done
 	if !x.cmd.ProcessState.Success() {
 		return out.String(), fmt.Errorf("%v", x.cmd.ProcessState)

@@ -153,6 +153,7 @@ func (w *worker) startKubelet(kubeconfig string) {
 	c.Stdout, c.Stderr = log, log
 	x := launch(t, w.machine, c)
 	t.Cleanup(func() {
+		defer x.killIfItHangs(t)()
 		_ = c.Process.Signal(syscall.SIGTERM) // it may have ended
 		if <-x.done; t.Failed() {
 			t.Logf("logs of %s:\n%s%s", w.name, log, lastLines(w.logs("kubelet"), 30)+w.logs("pods/*/rota/*.log"))

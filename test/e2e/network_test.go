@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // namespace is the network of a machine, a pod or the router.
@@ -403,6 +404,7 @@ type process struct {
 func launch(t testing.TB, p *machine, c *exec.Cmd) *process {
 	t.Helper()
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	c.WaitDelay = timeouts.Patient // A child that outlives the process would otherwise keep its output open for ever.
 	var err error
 	if p == nil {
 		err = c.Start()
@@ -418,6 +420,17 @@ func launch(t testing.TB, p *machine, c *exec.Cmd) *process {
 		close(x.done)
 	}()
 	return x
+}
+
+// longestRun is how long a command or a script may run on a busy machine.
+const longestRun = 10 * time.Minute
+
+// killIfItHangs kills the process after longestRun, so that its test fails with a cause instead of blocking all others.
+func (x *process) killIfItHangs(t testing.TB) (cancel func() bool) {
+	return time.AfterFunc(longestRun, func() {
+		t.Errorf("%s has not ended within %v", x.cmd, longestRun)
+		_ = x.cmd.Process.Kill() // an error means that it has ended
+	}).Stop
 }
 
 // kill is kill -9. It works for a stopped process, too.

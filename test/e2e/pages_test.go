@@ -60,6 +60,8 @@ func runBrowser(t testing.TB, on *machine, name string, env []string, answer fun
 	script.Stdout, script.Stderr = w, w
 	p := launch(t, on, script)
 	defer p.kill()
+	defer r.Close() // before kill, which waits until all output is written
+	defer p.killIfItHangs(t)()
 	go func() {
 		<-p.done
 		w.Close()

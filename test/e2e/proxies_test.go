@@ -19,6 +19,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -257,10 +258,10 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 	})
 
 	t.Run("Chromium", func(t *testing.T) {
-		got := make(chan http.Header, 1)
+		var got atomic.Pointer[http.Header]
 		neighbour := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/rota/" {
-				got <- r.Header
+				got.CompareAndSwap(nil, &r.Header)
 			}
 		}))
 		neighbour.Listener.Close()
@@ -274,7 +275,8 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 		runBrowser(t, network.client, "proxy.mjs", []string{"BASE=" + base, "NEIGHBOUR=" + neighbour.URL + "/rota/", "TOKEN=" + proxyToken}, func(what string) string {
 			switch what {
 			case "see what the other port got":
-				header := <-got
+				eventually(t, "the other port gets a request", func() bool { return got.Load() != nil })
+				header := *got.Load()
 				if strings.Contains(fmt.Sprint(header), "tab=") {
 					t.Errorf("another port gets %v", header)
 				}

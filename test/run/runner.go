@@ -142,14 +142,15 @@ func (r *runner) run(j job) {
 func (r *runner) command(j job) *exec.Cmd {
 	binary := filepath.Join(r.binaries(j.race), j.pkg.Dir, filepath.Base(j.pkg.Dir)+".test")
 	selection := "-test.run=^(" + strings.Join(j.tests, "|") + ")$"
-	// On a busy machine, the tests of test/e2e wait for idle processors for up to two hours in all.
-	cmd := exec.Command("go", "tool", "test2json", "-t", binary, "-test.v=test2json", "-test.paniconexit0", "-test.timeout=4h", selection)
+	// After the timeout, Go prints the tests that still run, with their stacks. On a busy machine, the tests of test/e2e
+	// wait for idle processors for up to two hours in all, and without -full for most of an hour.
+	size, timeout := "short", "-test.timeout=1h"
+	if r.full {
+		size, timeout = "all", "-test.timeout=4h"
+	}
+	cmd := exec.Command("go", "tool", "test2json", "-t", binary, "-test.v=test2json", "-test.paniconexit0", timeout, selection)
 	if j.oneThread {
 		cmd.Args = append(cmd.Args, "-test.cpu=1")
-	}
-	size := "short"
-	if r.full {
-		size = "all"
 	}
 	cmd.Dir, cmd.Stderr = j.pkg.Dir, os.Stderr
 	const noPauseAtExit = "GORACE=atexit_sleep_ms=0" // the race detector would add a second to each process
