@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/logging"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -97,6 +98,8 @@ type MemberVerification struct {
 	Offset   time.Duration `json:"clock_offset_ns" doc:"How far its clock is ahead of this node's, with the way there."`
 	Expires  time.Time     `json:"certificate_expires,omitzero"`
 	Version  string        `json:"version,omitempty"`
+
+	TroubleKinds []rota.TroubleKind `json:"trouble_kinds,omitempty" doc:"The kind of each trouble that the node reports about itself. Each is also an entry of problems."`
 }
 
 type (

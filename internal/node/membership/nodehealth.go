@@ -551,6 +551,7 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 		}
 		for _, t := range receivedTroubles(m.Label(), d.Status.Trouble, d.Kinds) {
 			undecided = undecided || t.Undecided()
+			x.TroubleKinds = append(x.TroubleKinds, t.Kind)
 			problem("%s", t)
 		}
 		for _, t := range d.Failing {

@@ -43,7 +43,7 @@
   vars:
     rota_is_outdated: "{{ rota_has_data and rota_installed.stdout == 'different' }}"
     rota_troubles: "{{ (rota_status.stdout | from_json).trouble_kinds | default([]) }}"
-    rota_edit_waits: "{{ 'config_needs_restart' in rota_troubles or 'config_partial' in rota_troubles }}"
+    rota_edit_waits: "{{ rota_troubles | intersect(rota_restart_troubles) | length > 0 }}"
 
 # If a node is down already, the restart of another node could cost the cluster its majority.
 - name: Check that all nodes answer before a restart

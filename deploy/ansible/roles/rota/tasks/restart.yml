@@ -27,8 +27,12 @@
         - (rota_after.stdout | from_json).members | rejectattr('answers') | list == []
         - (rota_after.stdout | from_json).members | selectattr('behind') | list == []
         - >-
-          (rota_after.stdout | from_json).problems | reject('search', 'restart') | list | length
-          <= (rota_before.stdout | from_json).problems | reject('search', 'restart') | list | length
+          (rota_after.stdout | from_json).problems | length
+          - (rota_after.stdout | from_json).members | map(attribute='trouble_kinds', default=[]) | flatten
+            | select('in', rota_restart_troubles) | list | length
+          <= (rota_before.stdout | from_json).problems | length
+          - (rota_before.stdout | from_json).members | map(attribute='trouble_kinds', default=[]) | flatten
+            | select('in', rota_restart_troubles) | list | length
       retries: 30
       delay: 2
       changed_when: false

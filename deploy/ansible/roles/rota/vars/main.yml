@@ -14,6 +14,9 @@ rota_newcomers: "{{ ansible_play_batch | difference(rota_members) }}"
 # The node that admits the others. In a new cluster, that is the node that has created it.
 rota_sponsor: "{{ (rota_members or ansible_play_batch) | first }}"
 
+# The troubles of a node whose edited file waits for a restart.
+rota_restart_troubles: [config_needs_restart, config_partial]
+
 # The leader comes last, so that the leadership moves only once.
 rota_to_restart: >-
   {{ ansible_play_batch | map('extract', hostvars) | selectattr('rota_needs_restart')
