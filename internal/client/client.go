@@ -58,8 +58,8 @@ type Client struct {
 	http  *http.Client
 	base  string // without a path
 	token string
-	named bool  // the address was given, not found
-	guess error // why the data directory is not known to be the one that was meant
+	named bool      // the address was given, not found
+	dir   Directory // in which the socket was expected; zero if an address was named
 
 	lastDate atomic.Int64 // the header Date of the last reply that had it, in Unix seconds
 }
@@ -90,7 +90,7 @@ func New(o Options) (*Client, error) {
 		if dir.Doubt != "" {
 			o.Warn(dir.Doubt)
 		}
-		addr, c.guess = "unix://"+api.FindSocket(dir.Path), dir.Guess
+		addr, c.dir = "unix://"+api.FindSocket(dir.Path), dir
 	}
 	u, err := url.Parse(addr)
 	if err != nil {
@@ -363,15 +363,16 @@ func NotRunning(err error) bool { return errors.As(err, new(notRunning)) }
 
 // explainDial says what to do when nobody answers.
 func (c *Client) explainDial(err error) error {
+	nobodyListens := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)
 	switch {
 	case errors.Is(err, context.Canceled):
 		return err
-	case !c.named && c.guess != nil && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
+	case nobodyListens && c.dir.WhyGuessed() != nil:
 		return fmt.Errorf("no rota runs with data directory %s, which may be the wrong directory: %w; name the right directory with --data-dir",
-			filepath.Dir(c.Where), c.guess)
-	case !c.named && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
+			filepath.Dir(c.Where), c.dir.WhyGuessed())
+	case nobodyListens && !c.named:
 		return notRunning{fmt.Errorf("no rota runs with data directory %s: start it with `%s`, or select another node with --data-dir or --addr; if it has just been started, try again in a few seconds", filepath.Dir(c.Where), startCommand(filepath.Dir(c.Where)))}
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
+	case nobodyListens:
 		return fmt.Errorf("nobody answers at %s: start rota there with `rota run`, or select another node with --addr", c.Where)
 	case errors.Is(err, fs.ErrPermission):
 		return exitcode.With(exitcode.Denied, fmt.Errorf("%s may be used by its owner and group only: use sudo, or --addr with a token", c.Where))

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -55,7 +56,18 @@ func whichNode(here, service presence) (isHere, doubtful bool) {
 type Directory struct {
 	Path  string
 	Doubt string // which of two nodes is asked; empty: there is no doubt
-	Guess error  // why the configuration does not say where it is; the usual places are tried then, for what is asked may not need it
+
+	whyGuessed func() error // nil: the directory is no guess
+}
+
+// WhyGuessed returns why the configuration does not say where the directory is, or nil. The usual places are tried
+// then, because the command may not need the configuration. WhyGuessed may read the whole configuration, so call it
+// only to explain why no node answers.
+func (d Directory) WhyGuessed() error {
+	if d.whyGuessed == nil {
+		return nil
+	}
+	return d.whyGuessed()
 }
 
 // IsStopped reports whether the socket of the directory is missing or refuses connections.
@@ -75,9 +87,9 @@ func (o Options) namedDirectory() (Directory, error) {
 	if o.DataDir != "" {
 		return Directory{Path: o.DataDir}, nil
 	}
-	configured, guess := o.configuredDataDir()
+	configured, whyGuessed := o.configuredDataDir()
 	if configured == "" {
-		configured = o.Getenv("STATE_DIRECTORY")
+		configured, _, _ = strings.Cut(o.Getenv("STATE_DIRECTORY"), ":") // systemd lists all directories of the unit
 	}
 	here := func() (presence, error) {
 		if err := files.CheckOwner(localData, o.invoker()...); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -88,15 +100,15 @@ func (o Options) namedDirectory() (Directory, error) {
 	if configured != "" {
 		if !o.configNamed() && presenceOf(configured) == closedNode {
 			if at, _ := here(); at == runningNode {
-				return Directory{Path: localData, Guess: guess}, nil
+				return Directory{Path: localData, whyGuessed: whyGuessed}, nil
 			}
 		}
-		return Directory{Path: configured, Guess: guess}, nil
+		return Directory{Path: configured, whyGuessed: whyGuessed}, nil
 	}
 	service := cmp.Or(o.ServiceDir, serviceData)
 	at, whose := here()
 	isHere, doubtful := whichNode(at, o.presenceOfService(service))
-	out := Directory{Path: service, Guess: guess}
+	out := Directory{Path: service, whyGuessed: whyGuessed}
 	switch {
 	case isHere && at == foreignNode:
 		return out, exitcode.With(exitcode.Denied, fmt.Errorf("%w; if that node is meant, name it by --data-dir %s", whose, localData))
@@ -156,38 +168,34 @@ func (o Options) invoker() []int {
 // configNamed reports whether the configuration file was named, and not found.
 func (o Options) configNamed() bool { return o.Config != "" || o.Getenv("ROTA_CONFIG") != "" }
 
-// largeConfig is the size from which on a configuration is not read whole to say that it has errors: with 100,000 services that takes seconds.
-const largeConfig = 1 << 20
+// largeConfig is the size from which on a configuration is not read whole to say that it has errors, because the
+// message that no node answers should come at once.
+const largeConfig = 256 << 10
 
-// configuredDataDir is the data directory that the configuration names. It is empty without an error when there is no file and none was named,
-// and when the file leaves it to who starts the node. A file that is found in the current folder counts when it is nobody else's.
-func (o Options) configuredDataDir() (string, error) {
+// configuredDataDir returns the data directory that the configuration names, or else Directory.whyGuessed. Both are
+// empty if there is no file and none was named. A file in the current folder counts only if it is nobody else's.
+func (o Options) configuredDataDir() (dir string, whyGuessed func() error) {
 	path := o.ConfigPath()
 	info, err := os.Stat(path)
-	if err != nil {
-		if errors.Is(err, fs.ErrNotExist) && !o.configNamed() {
-			return "", nil
-		}
-		return "", err
+	if errors.Is(err, fs.ErrNotExist) && !o.configNamed() {
+		return "", nil
 	}
-	if err := o.CheckConfigOwner(path); err != nil {
-		return "", err
+	if err == nil {
+		err = o.CheckConfigOwner(path)
+	}
+	if err != nil {
+		return "", func() error { return err }
 	}
 	read := config.Options{Checks: probe.Kinds(), Publishers: o.Publishers, Receivers: notify.Kinds(), NoSecrets: true}
-	if dir := config.DataDir(path, read); dir != "" {
+	if dir := config.DataDir(path, read); dir != "" || info.Size() > largeConfig {
 		return dir, nil
 	}
-	if info.Size() > largeConfig {
-		return "", nil
-	}
-	c, err := config.Load(path, read)
-	if err != nil {
-		return "", fmt.Errorf("%s has errors, which `rota validate` shows", path)
-	}
-	if usual, err := filepath.Abs(localData); err == nil && c.Node.DataDir == usual {
-		return "", nil
-	}
-	return c.Node.DataDir, nil
+	return "", sync.OnceValue(func() error {
+		if _, err := config.Load(path, read); err != nil {
+			return fmt.Errorf("%s has errors, which `rota validate` shows", path)
+		}
+		return nil
+	})
 }
 
 // CheckConfigOwner says why a configuration that was found in the current folder may be somebody else's.
@@ -233,8 +241,8 @@ func (o Options) LocalDirectory() (string, error) {
 		return "", errors.New("--addr names a node on another machine")
 	}
 	_, err := os.Stat(filepath.Join(dir.Path, api.SocketName))
-	if err != nil && dir.Guess != nil {
-		return "", dir.Guess
+	if err != nil && dir.WhyGuessed() != nil {
+		return "", dir.WhyGuessed()
 	}
 	_, err = os.Stat(dir.Path)
 	return dir.Path, err

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"fmt"
 	"io/fs"
 	"net"
 	"net/http"
@@ -101,7 +102,7 @@ func TestStrangersNode(t *testing.T) {
 	if err := os.Chown(localConfig, stranger, stranger); err != nil {
 		t.Fatal(err)
 	}
-	if dir, err := o.DataDirectory(); dir.Path != service || dir.Guess == nil || err != nil {
+	if dir, err := o.DataDirectory(); dir.Path != service || dir.WhyGuessed() == nil || err != nil {
 		t.Errorf("a stranger's configuration: %+v, %v", dir, err)
 	}
 	o.Config = localConfig
@@ -154,7 +155,7 @@ func TestDataDirectoryIsGuessed(t *testing.T) {
 		}
 	}
 	typo := Options{Config: "typo.yaml", Getenv: func(string) string { return "" }}
-	if dir, err := typo.DataDirectory(); filepath.Base(dir.Path) != "right" || dir.Guess != nil || err != nil {
+	if dir, err := typo.DataDirectory(); filepath.Base(dir.Path) != "right" || dir.WhyGuessed() != nil || err != nil {
 		t.Errorf("an error elsewhere in the configuration: %+v, %v", dir, err)
 	}
 	for file, want := range map[string]string{
@@ -176,11 +177,38 @@ func TestDataDirectoryIsGuessed(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := Options{Getenv: func(k string) string { return map[string]string{"STATE_DIRECTORY": "of-the-service"}[k] }, Config: "service.yaml"}
-	if dir, err := o.DataDirectory(); dir.Path != "of-the-service" || dir.Guess != nil || err != nil {
+	if dir, err := o.DataDirectory(); dir.Path != "of-the-service" || dir.WhyGuessed() != nil || err != nil {
 		t.Errorf("no data_dir in the configuration: %+v, %v", dir, err)
 	}
 	o = Options{Getenv: func(string) string { return "" }, DataDir: "there", Config: "wrong.yaml"}
-	if dir, err := o.DataDirectory(); dir.Path != "there" || dir.Guess != nil || err != nil {
+	if dir, err := o.DataDirectory(); dir.Path != "there" || dir.WhyGuessed() != nil || err != nil {
 		t.Errorf("--data-dir there: %+v, %v", dir, err)
+	}
+}
+
+// BenchmarkDataDirectory is the work of every command before it asks the node, if node.data_dir is not set.
+func BenchmarkDataDirectory(b *testing.B) {
+	var services strings.Builder
+	for i := range 3000 {
+		fmt.Fprintf(&services, "  s%d.example.org: {check: 'http://{}/', endpoints: [192.0.2.1, 192.0.2.2]}\n", i)
+	}
+	b.Chdir(b.TempDir())
+	for file, text := range map[string]string{
+		"one.yaml":       "services:\n" + services.String(),
+		"including.yaml": "include: one.yaml\n",
+	} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			b.Fatal(err)
+		}
+	}
+	for _, file := range []string{"one.yaml", "including.yaml"} {
+		b.Run(file, func(b *testing.B) {
+			o := Options{Config: file, Getenv: func(string) string { return "" }}
+			for b.Loop() {
+				if _, err := o.DataDirectory(); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
 	}
 }

@@ -88,7 +88,7 @@ func DefaultDataDir(env func(string) (string, bool)) string {
 // DataDir returns what the configuration at path has as node.data_dir, also when the rest of it has errors: a rota that runs goes on with what
 // was good, and is asked there. It is empty when nothing that can be read says it.
 func DataDir(path string, o Options) string {
-	b := newBuilder(o, nil)
+	b := newBuilder(o, &reloadCache{}) // leaves the services in parts, which nobody parses here
 	text := leadingNodeBlock(b.o.filesystem, path)
 	if text == "" {
 		var err error
