@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	_ "time/tzdata" // the container image has no zoneinfo files
 
@@ -121,6 +122,7 @@ func useTimeZone(w *rota.Window, from string) error {
 // readMaintenance reads the planned absences. c has the services.
 func readMaintenance(in *input, list *syntax.Node, c *Config) (windows []rota.Window) {
 	var places []syntax.Place
+	index := sync.OnceValue(func() state.WindowIndex { return state.NewWindowIndex(c.Services) })
 	for _, n := range elements(list) {
 		w := rota.Window{Action: rota.ActionDrain}
 		in.readMap(maintenanceKeys, n, &w)
@@ -143,7 +145,7 @@ func readMaintenance(in *input, list *syntax.Node, c *Config) (windows []rota.Wi
 			in.Warn(n.At, "remove it", "maintenance of %s is over since %s", w.Pattern(), until.Format("2006-01-02 15:04Z"))
 			continue
 		}
-		warnOfReach(in.Report, c, n.At, &w)
+		warnOfReach(in.Report, c, index(), n.At, &w)
 	}
 	return windows
 }
@@ -159,10 +161,10 @@ func overlap(a, b *rota.Window) bool {
 }
 
 // warnOfReach warns of a window that takes out nothing, or all of a service.
-func warnOfReach(r *syntax.Report, c *Config, at syntax.Place, w *rota.Window) {
+func warnOfReach(r *syntax.Report, c *Config, index state.WindowIndex, at syntax.Place, w *rota.Window) {
 	some := c.FindsServices()
 	matches := state.WindowMatcher(w)
-	for v := range c.Services.Like(nil) {
+	for v := range index.Candidates(w) {
 		n := 0
 		for _, endpoints := range [][]rota.Endpoint{v.Endpoints, v.ByName} {
 			for j := range endpoints {

@@ -11,7 +11,7 @@
 //   - From health to answers and records: health*.go, load.go, decide.go, records.go, withoutleader*.go
 //   - The configuration, and the catalog of services and targets: config.go, catalog*.go, targets.go, packed.go
 //   - Other sources of services and addresses: apiservices.go, discover.go, register*.go, hostnames.go
-//   - What people decide: override*.go, maintenance.go, failback*.go, shift.go, freeze*.go, lateorders.go, patterns.go
+//   - What people decide: override*.go, maintenance*.go, failback*.go, shift.go, freeze*.go, lateorders.go, patterns.go
 //   - rota's own name server: zones*.go, dynamicupdates.go
 //   - What publishers and receivers need: publishers*.go, notifications.go
 //   - The cluster: nodes*.go
