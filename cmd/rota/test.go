@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/scenario/testfile"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/memory"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -86,6 +87,7 @@ func failureFlags(c *cobra.Command, ui *console, g *globals) func(context.Contex
 		if o.Nodes, err = parseNodes(*nodes, cfg); err != nil {
 			return err
 		}
+		memory.PreferSpeed()
 		r, err := failures.Try(ctx, cfg, o)
 		if err != nil {
 			return err

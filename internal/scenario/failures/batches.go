@@ -16,6 +16,9 @@ import (
 // batchServices is the number of services at which a small installation is full.
 const batchServices = 32
 
+// isSmallEndpoint reports whether a part is an endpoint with so few names that a small installation saves time.
+func (p *part) isSmallEndpoint() bool { return p.class == Endpoint && len(p.names) <= batchServices/4 }
+
 // batch has failures that are tried in the same installation.
 type batch struct {
 	failures []failure
@@ -28,7 +31,7 @@ func (s *survey) batches(pairs []failure) (out []batch) {
 		if p.leftOut() {
 			continue
 		}
-		if p.class != Endpoint || len(p.names) > batchServices/4 || len(s.services) <= batchServices {
+		if !p.isSmallEndpoint() || len(s.services) <= batchServices {
 			out = append(out, batch{failures: []failure{{p}}})
 			continue
 		}
@@ -50,6 +53,11 @@ func (s *survey) batches(pairs []failure) (out []batch) {
 func (s *survey) tryBatch(ctx context.Context, b batch) (out []result, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
+	}
+	if f := b.failures[0]; f.class() == Pair && s.splitter != nil {
+		if r, ok, err := s.splitter.try(ctx, f); ok || err != nil {
+			return []result{r}, err
+		}
 	}
 	start := s.whole
 	if b.names != nil {

@@ -4,7 +4,7 @@
 // # Files
 //
 //   - What is tried: parts.go, pairs.go
-//   - Trying it: failures.go, batches.go, trial.go
+//   - Trying it: failures.go, batches.go, pairs_split.go, trial.go
 //   - Judging it: findings.go, shares.go, risks.go
 //   - What helps: cures.go, curetrial.go
 //   - The result, and its text: report.go, text.go

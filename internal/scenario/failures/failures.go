@@ -36,6 +36,7 @@ type survey struct {
 	whole        *scenario.Outage // before any failure
 	services     map[rota.Name]*rota.Service
 	limit        time.Duration // of a trial
+	splitter     *pairSplitter // nil: each pair is tried in the whole installation
 }
 
 // Try tries the failures. c must have its Positions. The report depends neither on the clock nor on the number of processors.
@@ -50,6 +51,7 @@ func Try(ctx context.Context, c *config.Config, o Options) (*Report, error) {
 	if o.Pairs < 0 {
 		o.Pairs = s.defaultPairs()
 	}
+	s.splitter = s.newPairSplitter()
 	pairs := s.pairs(o.Pairs)
 	batches := s.batches(pairs)
 	results := make([][]result, len(batches))

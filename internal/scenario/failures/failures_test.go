@@ -351,6 +351,59 @@ func TestSmallInstallationsChangeNothing(t *testing.T) {
 	}
 }
 
+func TestSplitPairsChangeNothing(t *testing.T) {
+	ordinary := many(4, 3, "publish: dns")
+	const first = "s0.test: {check: web,"
+	for name, c := range map[string]struct {
+		text    string
+		nodes   []scenario.Node
+		isSplit bool
+	}{
+		"ordinary":               {ordinary, nil, true},
+		"by place":               {many(4, 3, "policy: {place: nearest}"), nodesAt("abc"), true},
+		"standbys":               {standby(ordinary), nodesAt("aab"), true},
+		"nodes at no site":       {edit(ordinary, ", {address: 10.3.0.2, site: c}", ""), nodesAt("xyz"), true},
+		"a panic":                {edit(ordinary, first, first+" safety: {fail_open_below: 90%},"), nodesAt("xyz"), true},
+		"a host name":            {edit(ordinary, "10.1.0.2,", "h.example.net,"), nodesAt("a"), true},
+		"a publisher":            {many(4, 3, "publish: bind"), nil, false},
+		"a node on an endpoint":  {edit(ordinary, "10.1.0.2, site: a", "10.1.0.2"), []scenario.Node{{Name: "n1", Site: "10.1.0.2"}}, false},
+		"a fallback":             {edit(ordinary, first, first+" safety: {on_all_down: fallback, fallback: {cname: s1.test}},"), nil, false},
+		"an address in two ways": {strings.Replace(ordinary, "10.1.0.1, site: a", "10.1.0.1", 1), nil, false},
+		"a monitor":              {edit(ordinary, first, "s0.test: {check: {use: web, monitor: 10.1.0.2},"), nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, err := newSurvey(load(t, c.text), c.nodes)
+			if err != nil {
+				t.Fatal(err)
+			}
+			splitter := s.newPairSplitter()
+			if isSplit := splitter != nil; isSplit != c.isSplit {
+				t.Fatalf("the pairs are split: %v, want %v", isSplit, c.isSplit)
+			} else if !isSplit {
+				return
+			}
+			compared := 0
+			for _, f := range s.pairs(MaxPairs) {
+				got, ok, err1 := splitter.try(t.Context(), f)
+				want, err2 := s.tryBatch(t.Context(), batch{failures: []failure{f}})
+				if err := errors.Join(err1, err2); err != nil {
+					t.Fatal(err)
+				}
+				if !ok {
+					continue
+				}
+				compared++
+				if !reflect.DeepEqual(got, want[0]) {
+					t.Errorf("%+v\nwant\n%+v", got, want[0])
+				}
+			}
+			if compared == 0 {
+				t.Error("no pair was split")
+			}
+		})
+	}
+}
+
 func TestOneScreen(t *testing.T) {
 	text, publishers := many(30, 1, "publish: PUBLISHER"), ""
 	for i := range 15 {
@@ -412,6 +465,20 @@ func BenchmarkSingleFailures(b *testing.B) {
 					}
 				})
 			}
+		}
+	}
+}
+
+// BenchmarkPairs is `rota test` with its default number of pairs.
+func BenchmarkPairs(b *testing.B) {
+	for _, n := range []int{30, 100} {
+		for _, publisher := range []string{"dns", "bind"} {
+			b.Run(fmt.Sprintf("services=%d/%s", n, publisher), func(b *testing.B) {
+				text := many(n, n, "publish: "+publisher)
+				for b.Loop() {
+					run(b, text, Options{Pairs: -1})
+				}
+			})
 		}
 	}
 }
