@@ -25,6 +25,7 @@ const (
 	raftDir      = "raft"
 	logFile      = "raft/raft.db"
 	appliedPath  = "raft/applied"
+	diskTestFile = "raft/disk-test"
 )
 
 // The state files, for InspectBackup: the newest one and the one before.

@@ -27,9 +27,33 @@ type Store interface {
 	raft.LogStore
 	raft.StableStore
 	io.Closer
+
+	// TestWrite writes a few bytes that nothing reads, and waits until they are on the disk.
+	TestWrite() error
 }
 
 type store = Store
+
+// boltStore is the Store of a data directory.
+type boltStore struct {
+	*raftboltdb.BoltStore
+	testPath string
+	readOnly bool
+}
+
+// TestWrite overwrites one page of a file beside the log. An idle node tests its disk every few seconds, and a
+// transaction of bbolt would write six pages and sync twice, which wears out an SD card.
+func (s boltStore) TestWrite() error {
+	if s.readOnly { // The log stays read-only until a restart, even if the disk has recovered.
+		return bolterrors.ErrDatabaseReadOnly
+	}
+	f, err := os.OpenFile(s.testPath, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(f, time.Now().Unix()) // A changing text cannot be skipped as a duplicate.
+	return errors.Join(err, files.GiveToOwnerOfDir(s.testPath), f.Sync(), f.Close())
+}
 
 // disk is a store that reports failures and retries. raft panics when it cannot store its term; then a full disk would
 // end the process, and this node could not answer queries.
@@ -70,13 +94,8 @@ func (d *disk) writesPending() (open bool, ended uint64) {
 	return d.pending > 0, d.finished
 }
 
-// testKey is the key that testWrite writes. Nothing reads it.
-var testKey = []byte("Tried")
-
-// testWrite writes a few bytes to the log's file and waits until they are on the disk.
-func (d *disk) testWrite() error {
-	return d.noteWrite(d.countWrite(func() error { return d.store.SetUint64(testKey, uint64(time.Now().Unix())) }))
-}
+// testWrite tests the disk, and reports the result as that of any other write.
+func (d *disk) testWrite() error { return d.noteWrite(d.countWrite(d.store.TestWrite)) }
 
 // openDisk opens the log. through is Options.Disk.
 func (d *dataDir) openDisk(through func(store) store) error {
@@ -95,10 +114,11 @@ func (d *dataDir) openDisk(through func(store) store) error {
 		if err != nil {
 			return err
 		}
-		d.disk = &disk{store: b, log: d.log, trouble: &d.trouble, closing: d.closing, testLock: make(chan struct{}, 1)}
+		var s store = boltStore{BoltStore: b, testPath: filepath.Join(d.path, diskTestFile), readOnly: d.readOnly != nil}
 		if through != nil {
-			d.disk.store = through(b)
+			s = through(s)
 		}
+		d.disk = &disk{store: s, log: d.log, trouble: &d.trouble, closing: d.closing, testLock: make(chan struct{}, 1)}
 		return nil
 	})
 }

@@ -3,14 +3,16 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -77,12 +79,14 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
+type memoryStore struct{ *raft.InmemStore }
+
+func (memoryStore) TestWrite() error { return nil }
+func (memoryStore) Close() error     { return nil }
+
 // When a vote could be stored, log entries may still fail: the trouble ends when they succeed.
 func TestFullDiskStaysTroubleAfterAVote(t *testing.T) {
-	f := &failingStore{store: struct {
-		*raft.InmemStore
-		io.Closer
-	}{raft.NewInmemStore(), nil}}
+	f := &failingStore{store: memoryStore{raft.NewInmemStore()}}
 	d := &disk{store: f, log: slog.New(slog.DiscardHandler), trouble: &trouble{}}
 	for _, full := range []bool{true, false} {
 		f.full.Store(full)
@@ -235,6 +239,26 @@ func TestFullDiskLeavesNoGapInTheLog(t *testing.T) {
 	}
 }
 
-type memoryStore struct{ *raft.InmemStore }
-
-func (memoryStore) Close() error { return nil }
+// The test of the disk must reach the disk, but must not make a transaction, which writes several pages of the log.
+func TestDiskTestLeavesTheLogAlone(t *testing.T) {
+	dir := t.TempDir()
+	b, err := raftboltdb.NewBoltStore(filepath.Join(dir, "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	pagesWritten := func() int64 { return new(b.Stats().TxStats).GetWrite() }
+	before, path := pagesWritten(), filepath.Join(dir, "test")
+	err = boltStore{BoltStore: b, testPath: path}.TestWrite()
+	if text, _ := os.ReadFile(path); err != nil || len(text) == 0 || pagesWritten() != before {
+		t.Errorf("the test has written %q, and %d pages of the log: %v", text, pagesWritten()-before, err)
+	}
+	for name, broken := range map[string]boltStore{
+		"a lost folder":   {BoltStore: b, testPath: filepath.Join(dir, "lost", "test")},
+		"a read-only log": {BoltStore: b, testPath: path, readOnly: true},
+	} {
+		if broken.TestWrite() == nil {
+			t.Errorf("%s passes the test", name)
+		}
+	}
+}

@@ -374,6 +374,8 @@ func (f *failingStore) Set(k, v []byte) error {
 	return f.write(func() error { return f.store.Set(k, v) })
 }
 
+func (f *failingStore) TestWrite() error { return f.write(f.store.TestWrite) }
+
 func (f *failingStore) SetUint64(k []byte, v uint64) error {
 	return f.write(func() error { return f.store.SetUint64(k, v) })
 }

@@ -42,6 +42,8 @@ func (s *slowStore) StoreLogs(l []*raft.Log) error {
 
 func (s *slowStore) Set(k, v []byte) error { return s.write(func() error { return s.store.Set(k, v) }) }
 
+func (s *slowStore) TestWrite() error { return s.write(s.store.TestWrite) }
+
 func (s *slowStore) SetUint64(k []byte, v uint64) error {
 	return s.write(func() error { return s.store.SetUint64(k, v) })
 }

@@ -124,6 +124,11 @@ func (d smallDisk) hang() {
 	}
 }
 
+func (d smallDisk) TestWrite() error {
+	d.hang()
+	return d.Store.TestWrite()
+}
+
 func (d smallDisk) SetUint64(key []byte, v uint64) error {
 	d.hang()
 	return d.Store.SetUint64(key, v)

@@ -55,6 +55,8 @@ func (d *disk) Set(k, v []byte) error {
 	return d.write(false, func() error { return d.Store.Set(k, v) })
 }
 
+func (d *disk) TestWrite() error { return d.write(false, d.Store.TestWrite) }
+
 func (d *disk) SetUint64(k []byte, v uint64) error {
 	return d.write(false, func() error { return d.Store.SetUint64(k, v) })
 }
