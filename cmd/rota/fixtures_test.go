@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -165,9 +166,10 @@ func nightOptions() (api.Options, *fold) {
 		Operator:     new(crew),
 		Backups:      new(crew),
 		ConfigDigest: func() string { return config.TextDigest("rota.yaml", []byte("version: 1\n")) },
-		Config:       func() []byte { return []byte("version: 1\n") }, Reload: func(context.Context, bool) error { return nil },
-		WhatIf: func(context.Context, api.Question) (*api.Forecast, error) { return &api.Forecast{}, nil },
-		Now:    func() time.Time { return t0.Add(time.Minute) },
+		Config:       func() iter.Seq[[]byte] { return slices.Values([][]byte{[]byte("version: 1\n")}) },
+		Reload:       func(context.Context, bool) error { return nil },
+		WhatIf:       func(context.Context, api.Question) (*api.Forecast, error) { return &api.Forecast{}, nil },
+		Now:          func() time.Time { return t0.Add(time.Minute) },
 	}, f
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"iter"
 	"log/slog"
 	"net"
 	"net/http"
@@ -81,7 +82,7 @@ type Options struct {
 	Probes       func(id rota.TargetID) (status.TargetProbes, bool)    // this node's last probes of a target
 	FirstFailure func(id rota.TargetID) time.Time                      // as probe.Prober.FirstFailure
 	ProbeOnce    func(ctx context.Context, t rota.Target) status.Probe // probes once, independently of the schedule; nil: this node probes nothing
-	Config       func() []byte                                         // the current configuration as YAML, without secrets
+	Config       func() iter.Seq[[]byte]                               // the current configuration as YAML, without secrets, in parts
 	ConfigDigest func() string                                         // its config.Config.TextDigest; needed with Config
 	History      History                                               // nil: none is kept
 	Reload       func(ctx context.Context, force bool) error           // reads the configuration again; the error is shown to users

@@ -3,9 +3,11 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"iter"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,7 +69,7 @@ func options(t *testing.T, f *statustest.Log) Options {
 			return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams1", Raft: "leader", Leader: "ams1", Leading: true}, ClusterHealth: status.ClusterHealth{Healthy: true}}
 		},
 		ConfigDigest: func() string { return "0123456789abcdef" },
-		Config:       func() []byte { return []byte("version: 1\n") },
+		Config:       func() iter.Seq[[]byte] { return slices.Values([][]byte{[]byte("version: 1\n")}) },
 		Reload:       func(context.Context, bool) error { return nil },
 		Registry:     prometheus.NewRegistry(),
 		Admission:    auth.Admission{Tokens: tokens(t)},

@@ -190,7 +190,7 @@ type configInput struct {
 	Digest string `query:"digest" maxLength:"64" doc:"Answer only true or false: whether the loaded files have this digest."`
 }
 
-func (s *Reader) getConfig(_ context.Context, in *configInput) (*configOutput, error) {
+func (s *Reader) getConfig(ctx context.Context, in *configInput) (*configOutput, error) {
 	if s.o.Config == nil {
 		return nil, statusError(http.StatusNotFound, "rota runs without a configuration file")
 	}
@@ -198,7 +198,14 @@ func (s *Reader) getConfig(_ context.Context, in *configInput) (*configOutput, e
 		isSame := subtle.ConstantTimeCompare([]byte(in.Digest), []byte(s.o.ConfigDigest())) == 1
 		return &configOutput{"application/yaml", strconv.AppendBool(nil, isSame)}, nil
 	}
-	return &configOutput{"application/yaml", s.o.Config()}, nil
+	var text []byte
+	for part := range s.o.Config() {
+		if err := ctx.Err(); err != nil { // A large configuration takes seconds, and the caller may have left.
+			return nil, err
+		}
+		text = append(text, part...)
+	}
+	return &configOutput{"application/yaml", text}, nil
 }
 
 // Records returns the remembered events with their effects, oldest first.

@@ -71,3 +71,29 @@ func BenchmarkReload(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkMaintenance reads a configuration with a weekly window for every tenth server.
+func BenchmarkMaintenance(b *testing.B) {
+	var windows strings.Builder
+	for i := 0; i < min(*benchServices, 5000); i += 10 {
+		fmt.Fprintf(&windows, "  - {match: 10.1.%d.%d, from: 2027-01-01 03:00, ", i/250, 1+i%250)
+		fmt.Fprintln(&windows, "time_zone: Europe/Berlin, for: 30m, every: week, reason: patching}")
+	}
+	o := options(tree{"rota.yaml": ordinaryServices(*benchServices) + "maintenance:\n" + windows.String()})
+	for b.Loop() {
+		if _, err := Load("rota.yaml", o); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+// BenchmarkEffective is the work of `rota config show --running` in the node.
+func BenchmarkEffective(b *testing.B) {
+	c, err := Load("rota.yaml", options(tree{"rota.yaml": ordinaryServices(*benchServices)}))
+	if err != nil {
+		b.Fatal(err)
+	}
+	for b.Loop() {
+		c.Effective()
+	}
+}

@@ -26,7 +26,7 @@ func (c *Config) ChangedKeys(next *Config, limit int) []string {
 }
 
 func (c *Config) withoutServices() keyTree {
-	return mapOf().write(grammar(newCheckFormat(nil), nil, nil).fields, c).tree() // Spec.Services is empty
+	return mapOf().write(grammar(newCheckFormat(nil), nil, nil).fields, c).tree() // without the services
 }
 
 // ChangedServiceKeys is ChangedKeys for services alone.

@@ -487,7 +487,7 @@ func bindPEM(what string, of func(*rota.Check) *rota.SecretSource) binding {
 
 // keysOfKind returns the keys that checks of a kind have.
 func keysOfKind(k rota.CheckKind) []field {
-	var fields []field
+	fields := make([]field, 0, len(checkKeys)) // Effective calls this function for each check.
 	for _, f := range checkKeys {
 		if (f.only == nil || slices.Contains(f.only, k.Kind)) && (f.when == nil || f.when(k)) {
 			fields = append(fields, f)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/maphash"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -22,14 +23,38 @@ import (
 // file, variable or credential they came from, and as "***" when they stood in the configuration. But for those, Parse reads it
 // back to an equal Config.
 func (c *Config) Effective() []byte {
-	shown := c.shownSettings()
-	shown.Spec.Services = c.Services.Services()
-	for i := range shown.Spec.Services {
-		v := &shown.Spec.Services[i]
-		v.Endpoints, v.ByName = slices.Clone(v.Endpoints), slices.Clone(v.ByName)
-		eachEndpoint(v, c.hideSecrets)
+	var out []byte
+	for part := range c.EffectiveParts() {
+		out = append(out, part...)
 	}
-	return mapOf().write(grammar(newCheckFormat(nil), nil, nil).fields, shown).last("services").text()
+	return out
+}
+
+// EffectiveParts yields the text of Effective: first the settings, and then each service. A tree of all services would
+// need a hundred times the memory of its text.
+func (c *Config) EffectiveParts() iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		head := mapOf().write(grammar(newCheckFormat(nil), nil, nil).fields, c.shownSettings()).last("services").text()
+		if c.Services.Len() > 0 {
+			head = append(bytes.TrimSuffix(head, []byte(" {}\n")), '\n')
+		}
+		if !yield(head) {
+			return
+		}
+		for v := range c.Services.All() {
+			if !yield(c.effectiveService(*v)) {
+				return
+			}
+		}
+	}
+}
+
+// effectiveService returns the lines of a service, indented as below the key services.
+func (c *Config) effectiveService(v rota.Service) []byte {
+	v.Endpoints, v.ByName = slices.Clone(v.Endpoints), slices.Clone(v.ByName)
+	eachEndpoint(&v, c.hideSecrets)
+	document := mapOf("services", mapOf(v.Name.Short(), serviceNode(v))).text()
+	return bytes.TrimPrefix(document, []byte("services:\n"))
 }
 
 // shownSettings returns a copy of the configuration without the secrets in its idle checks, templates and uplink.

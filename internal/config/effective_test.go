@@ -233,6 +233,18 @@ func vary(r *rand.Rand, n *yaml.Node) {
 	}
 }
 
+// The services are written one by one, and a text that ends with empty lines must not end the document between them.
+func TestEffectivePartsAreOneDocument(t *testing.T) {
+	const service = `{endpoints: [192.0.2.1], check: {type: tcp, port: 25, send: "QUIT\n\n"}}`
+	c := parse(t, "dns: {zones: {test: {ns: [ns.example.org]}}}\nservices: {a.test: "+service+", b.test: "+service+"}")
+	if parts := slices.Collect(c.EffectiveParts()); len(parts) != 3 {
+		t.Errorf("two services have %d parts, want one more", len(parts))
+	}
+	if again := parse(t, string(c.Effective())); !reflect.DeepEqual(again.Services.Services(), c.Services.Services()) {
+		t.Errorf("the services are read back differently from:\n%s", c.Effective())
+	}
+}
+
 func TestWrittenReadEvery(t *testing.T) {
 	for keys, want := range map[string]bool{"": false, ", read_every: 1m": true, ", read_every: 1h": true} {
 		c := parse(t, "publish: {files: {type: zonefile, path: a.zone"+keys+"}}\n"+

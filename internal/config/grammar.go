@@ -83,13 +83,7 @@ func grammar(checks *checkFormat, publishers []settings.PublisherKind, receivers
 		{
 			key: "services", doc: "Domain names and the endpoints that can answer for them.",
 			shape: servicesShape(), zero: true,
-			bind: byHand(func(c *Config) any {
-				services := mapOf()
-				for _, v := range c.Spec.Services { // see Effective
-					services.set(v.Name.Short(), serviceNode(v))
-				}
-				return services
-			}),
+			bind: byHand(func(*Config) any { return mapOf() }), // EffectiveParts writes the services one by one
 		},
 		{
 			key: "discover", doc: "Services and endpoints from elsewhere.",

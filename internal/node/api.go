@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"net/http"
 	"time"
 
@@ -106,7 +107,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		ProbeOnce:    func(ctx context.Context, t rota.Target) status.Probe { return build.APIProbe(n.prober.Once(ctx, t)) },
 		Replay:       n.replay,
 		History:      api.StoredHistory{Store: n.history.Store},
-		Config:       func() []byte { return n.current.config().WithAdded(n.mode.State()).Effective() },
+		Config:       func() iter.Seq[[]byte] { return n.current.config().WithAdded(n.mode.State()).EffectiveParts() },
 		ConfigDigest: func() string { return n.current.config().TextDigest },
 		ReadsConfig:  func() bool { return n.current.Load().file.Reading },
 		Skipped: func() (warnings []string) {
