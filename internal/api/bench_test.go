@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
@@ -87,15 +85,14 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 			z.Held = append(z.Held, rota.HeldChange{Why: "too many", Change: c, Forceable: true})
 		}
 	}
-	registry := prometheus.NewRegistry()
 	o := Options{
-		Source: f, Append: f.Append, Registry: registry, Admission: auth.Admission{AnonymousRead: true},
+		Source: f, Append: f.Append, Admission: auth.Admission{AnonymousRead: true},
 		Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return now },
 		Publishers: func() []status.PublisherStatus {
 			return []status.PublisherStatus{{Publisher: "cf", Zones: []status.PublishedZone{z}}}
 		},
 	}
-	registry.MustRegister(NewCollector(CollectorOptions{Source: f, Reports: o.Reports, Now: o.Now}))
+	o.Registry = Metrics{Write: NewCollector(CollectorOptions{Source: f, Reports: o.Reports, Now: o.Now}).WriteMetrics}
 	s, err := New(o)
 	if err != nil {
 		tb.Fatal(err)
@@ -111,6 +108,14 @@ func fetch(tb testing.TB, s *Server, status int, target string) []byte {
 		tb.Fatalf("%s: %d %s", target, w.Code, w.Body)
 	}
 	return w.Body.Bytes()
+}
+
+// BenchmarkMetrics scrapes 9,000 endpoints, which is nearly the most that still have series of their own.
+func BenchmarkMetrics(b *testing.B) {
+	s := ordinary(b, 4500, 0, "in-step")
+	for b.Loop() {
+		fetch(b, s, http.StatusOK, "../../metrics")
+	}
 }
 
 func BenchmarkOrdinary(b *testing.B) {
@@ -220,12 +225,8 @@ func BenchmarkDissent(b *testing.B) {
 	c := NewCollector(CollectorOptions{Source: f, NoEndpoints: true, Reports: func() []*rota.Report { return rs }, Now: func() time.Time { return statustest.Start }})
 	b.Run("scrape", func(b *testing.B) {
 		for b.Loop() {
-			out := make(chan prometheus.Metric, 100)
-			go func() {
-				c.Collect(out)
-				close(out)
-			}()
-			for range out {
+			if _, err := (Metrics{Write: c.WriteMetrics}).Gather(); err != nil {
+				b.Fatal(err)
 			}
 		}
 	})

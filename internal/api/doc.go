@@ -24,5 +24,5 @@
 //   - Members, tokens, the CA and backups: cluster*.go
 //   - Diagnostics, which asks other machines: diagnostics.go, answercounts.go, plan.go, propagation.go, dnssec.go
 //   - Forecaster, which runs simulations: whatif.go; the past as a test file: replay.go
-//   - Streams of events, and monitoring: events.go, events_local.go, metrics.go, health.go
+//   - Streams of events, and monitoring: events.go, events_local.go, metrics*.go, health.go
 package api

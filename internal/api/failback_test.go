@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/eventtext"
@@ -23,8 +21,7 @@ func says(x *statustest.Cluster, want, problems string, metrics map[string]float
 	if got := x.List(); !strings.HasPrefix(got, problems) || problems == "" && got != "" {
 		x.Errorf("problems:\n%swant:\n%s", got, problems)
 	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(NewCollector(CollectorOptions{Source: x.Log, Records: x.Records, Reports: x.Sources.Reports, Now: x.Sources.Now}))
+	registry := gathererOf(NewCollector(CollectorOptions{Source: x.Log, Records: x.Records, Reports: x.Sources.Reports, Now: x.Sources.Now}))
 	families, err := registry.Gather()
 	if err != nil {
 		x.Fatal(err)

@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
@@ -157,18 +155,14 @@ func difference(a, b []string) []string {
 	return out
 }
 
-// Describe sends nothing, which makes this an unchecked collector: its series depend on the configuration.
-func (c *Collector) Describe(chan<- *prometheus.Desc) {}
-
-// Collect computes all metrics from the same state.
-func (c *Collector) Collect(out chan<- prometheus.Metric) {
+// WriteMetrics computes all metrics from the same state.
+func (c *Collector) WriteMetrics(w MetricWriter) {
 	v := (&status.Sources{
 		Node: c.o.Node, Now: c.o.Now, State: c.o.Source.State, Reports: c.o.Reports, Cluster: c.o.Cluster,
 		Publishers: c.o.Publishers, Proof: c.o.Proof, LastSeen: c.o.LastSeen, Frozen: c.o.Frozen, Answered: c.o.Answered,
 		Failover: c.o.Failover,
 	}).View()
 	s := v.State
-	w := MetricWriter{out}
 	w.Gauge("rota_build_info", "The build of this process.", 1, "version", c.o.Version, "goversion", runtime.Version())
 	w.Gauge("rota_state_index", "Index of the last event in the state.", float64(s.Index()))
 	if !s.At().IsZero() {
@@ -325,14 +319,15 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 		if !endpoints {
 			continue
 		}
+		address := m.Address.String()
 		for _, s := range []rota.Status{rota.Up, rota.Down, rota.Draining, rota.Unknown} {
 			w.Bool("rota_endpoint_verdict", "1 for the verdict that the quorum holds of the endpoint.", m.Health == s,
-				"service", name, "endpoint", m.Address.String(), "verdict", s.String())
+				"service", name, "endpoint", address, "verdict", s.String())
 		}
 		w.Bool("rota_endpoint_verdict_counts", "0 while a person has spoken of the endpoint, its service is disabled, or it is down as expect_up expects, so that its verdict decides nothing.",
-			v.OverrideAction(svc.Name, m.Address) == "" && !svc.Disabled && !expectation.Down(&m), "service", name, "endpoint", m.Address.String())
+			v.OverrideAction(svc.Name, m.Address) == "" && !svc.Disabled && !expectation.Down(&m), "service", name, "endpoint", address)
 		w.Gauge("rota_endpoint_share", "Share of its weight that counts, 0 to 1.", min(1, float64(m.Counts())/float64(max(uint64(m.Weight)*100, 1))),
-			"service", name, "endpoint", m.Address.String())
+			"service", name, "endpoint", address)
 	}
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
@@ -434,106 +429,4 @@ func shiftMetrics(v *status.View, w MetricWriter) {
 		w.Bool("rota_service_shift_aborted", "1 while rota warns that it has ended the shift early.",
 			v.WarnsOfShift(x), "service", x.Service.Short())
 	}
-}
-
-// MetricWriter sends metrics to a scrape. Labels are alternating names and values.
-type MetricWriter struct{ Out chan<- prometheus.Metric }
-
-// Gauge sends a value that may rise and fall.
-func (w MetricWriter) Gauge(name, help string, v float64, labels ...string) {
-	w.send(prometheus.GaugeValue, name, help, v, labels)
-}
-
-// Bool sends 1 or 0.
-func (w MetricWriter) Bool(name, help string, v bool, labels ...string) {
-	n := 0.0
-	if v {
-		n = 1
-	}
-	w.Gauge(name, help, n, labels...)
-}
-
-// Time sends a time in seconds since 1970; the zero time is 0.
-func (w MetricWriter) Time(name, help string, t time.Time, labels ...string) {
-	w.Gauge(name, help, seconds(t), labels...)
-}
-
-func seconds(t time.Time) float64 {
-	if t.IsZero() {
-		return 0
-	}
-	return float64(t.UnixNano()) / float64(time.Second)
-}
-
-// Counter sends a value that only rises.
-func (w MetricWriter) Counter(name, help string, v uint64, labels ...string) {
-	w.send(prometheus.CounterValue, name, help, float64(v), labels)
-}
-
-// Histogram sends a histogram.
-func (w MetricWriter) Histogram(name, help string, h rota.Histogram, labels ...string) {
-	desc, values := describe(name, help, labels)
-	buckets, count := map[float64]uint64{}, uint64(0)
-	for i, n := range h.Counts {
-		count += n
-		if i < len(h.Bounds) {
-			buckets[h.Bounds[i]] = count
-		}
-	}
-	m, err := prometheus.NewConstHistogram(desc, count, h.Sum, buckets, values...)
-	w.sendValid(desc, m, err)
-}
-
-func (w MetricWriter) send(t prometheus.ValueType, name, help string, v float64, labels []string) {
-	desc, values := describe(name, help, labels)
-	m, err := prometheus.NewConstMetric(desc, t, v, values...)
-	w.sendValid(desc, m, err)
-}
-
-// sendValid sends a metric, or the error in its place, which the scrape then reports.
-func (w MetricWriter) sendValid(desc *prometheus.Desc, m prometheus.Metric, err error) {
-	if err != nil {
-		m = prometheus.NewInvalidMetric(desc, err)
-	}
-	w.Out <- m
-}
-
-// described is a description with the names of its labels.
-type described struct {
-	desc   *prometheus.Desc
-	labels []string
-}
-
-// has reports whether the names of these labels are the same, in the same order.
-func (d described) has(labels []string) bool {
-	if 2*len(d.labels) != len(labels) {
-		return false
-	}
-	for i, name := range d.labels {
-		if labels[2*i] != name {
-			return false
-		}
-	}
-	return true
-}
-
-var descriptions sync.Map // of described, by name: to make one takes longer than to send its metric
-
-func describe(name, help string, labels []string) (*prometheus.Desc, []string) {
-	values := make([]string, len(labels)/2)
-	for i := range values {
-		values[i] = labels[2*i+1]
-	}
-	if known, ok := descriptions.Load(name); ok {
-		if d := known.(described); d.has(labels) {
-			return d.desc, values
-		}
-	}
-	d := described{labels: make([]string, len(values))}
-	for i := range d.labels {
-		d.labels[i] = labels[2*i]
-	}
-	d.desc = prometheus.NewDesc(name, help, d.labels, nil)
-	descriptions.Store(name, d)
-	return d.desc, values
 }

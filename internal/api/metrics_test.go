@@ -38,8 +38,7 @@ func TestMissingEndpoints(t *testing.T) {
 		}}})
 	}
 	now := statustest.Start.Add(time.Minute)
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(NewCollector(CollectorOptions{Source: f, Now: func() time.Time { return now }}))
+	reg := gathererOf(NewCollector(CollectorOptions{Source: f, Now: func() time.Time { return now }}))
 	o := options(t, f)
 	o.Registry = reg
 	want := func(metric string, n int) {
@@ -65,8 +64,7 @@ func TestMetrics(t *testing.T) {
 		Source: f, Records: f.Records, Reports: func() []*rota.Report { return statustest.Reports(now)[:2] }, Version: "v1", Now: func() time.Time { return now },
 	})
 	f.Must(t, state.Event{At: statustest.Start.Add(3 * time.Second), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("192.0.2.12", rota.Down, "x")}})
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(c)
+	reg := gathererOf(c)
 	o := options(t, f)
 	o.Registry = reg
 	text := get(server(t, o), "/metrics").Body.String()
@@ -102,8 +100,7 @@ func TestMetricsOfWhatIsWorkedOn(t *testing.T) {
 		}}})
 	}
 	removed := false
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(NewCollector(CollectorOptions{
+	reg := gathererOf(NewCollector(CollectorOptions{
 		Source: f, Records: f.Records, Now: func() time.Time { return at }, Cluster: func() status.ClusterStatus {
 			return status.ClusterStatus{NodeStatus: rota.NodeStatus{Removed: removed}}
 		},
@@ -167,8 +164,7 @@ func TestMetricsOfManyEndpoints(t *testing.T) {
 	at := statustest.Start.Add(time.Hour)
 	c := NewCollector(CollectorOptions{Source: f, Records: f.Records, Now: func() time.Time { return at }})
 	f.Must(t, state.Event{At: at, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: statustest.Vantages, Services: services}})
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(c)
+	reg := gathererOf(c)
 	o := options(t, f)
 	o.Registry = reg
 	text := get(server(t, o), "/metrics").Body.String()
@@ -201,15 +197,13 @@ func TestCountsOfDeletedEndpointsAreForgotten(t *testing.T) {
 	}
 }
 
-type collects func(MetricWriter)
-
-func (collects) Describe(chan<- *prometheus.Desc) {}
-
-func (c collects) Collect(out chan<- prometheus.Metric) { c(MetricWriter{out}) }
+// gathererOf returns the metrics of a collector. Gatherers also fails on duplicate series and on invalid names.
+func gathererOf(c *Collector) prometheus.Gatherer {
+	return prometheus.Gatherers{Metrics{Write: c.WriteMetrics}}
+}
 
 func scraped(f func(MetricWriter)) *httptest.ResponseRecorder {
-	r := prometheus.NewRegistry()
-	r.MustRegister(collects(f))
+	r := Metrics{Write: f}
 	w := httptest.NewRecorder()
 	promhttp.HandlerFor(r, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	return w
@@ -222,8 +216,8 @@ func TestMetricWriter(t *testing.T) {
 		h.Add(1)
 		h.Add(3)
 		w.Histogram("rota_a", "A.", h, "x", "1")
-		w.Counter("rota_b", "B.", 5, "x", "1", "y", "2")
-		w.Counter("rota_b", "B.", 6, "x", "1", "y", "3")
+		w.Counter("rota_b", "B.", 6, "y", "3", "x", "1")
+		w.Counter("rota_b", "B.", 5, "y", "2", "x", "1")
 		w.Gauge("rota_c", "C.", 0.5)
 		w.Bool("rota_d", "D.", true)
 		w.Bool("rota_e", "E.", false)
@@ -262,5 +256,8 @@ rota_g 0
 	}
 	if bad := scraped(func(w MetricWriter) { w.Gauge("rota_a", "A.", 1, "x", "\xff") }); bad.Code != http.StatusInternalServerError {
 		t.Errorf("a label that is no UTF-8: status %d\n%s", bad.Code, bad.Body)
+	}
+	if bad := scraped(func(MetricWriter) { panic("a fault") }); bad.Code != http.StatusInternalServerError {
+		t.Errorf("a panic: status %d\n%s", bad.Code, bad.Body)
 	}
 }

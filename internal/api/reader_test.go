@@ -1,6 +1,9 @@
 package api
 
 import (
+	"context"
+	"errors"
+	"iter"
 	"net/netip"
 	"slices"
 	"strings"
@@ -8,7 +11,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
@@ -225,8 +227,7 @@ func TestObservedIsShown(t *testing.T) {
 	}})
 	o := options(t, f)
 	o.Reports = func() []*rota.Report { return nil }
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(NewCollector(CollectorOptions{Source: f}))
+	reg := gathererOf(NewCollector(CollectorOptions{Source: f}))
 	o.Registry = reg
 	srv := server(t, o)
 	got := decode[status.ServiceDetail](t, get(srv, "/api/v1/services/www.example.org")).Service
@@ -347,8 +348,7 @@ func TestSaidIsShown(t *testing.T) {
 	if lazy != 1 {
 		t.Errorf("%d checks are lazy, want that of the disabled service", lazy)
 	}
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(NewCollector(CollectorOptions{Source: f, Node: "ams", Reports: o.Reports, Now: o.Now, Cluster: o.Cluster}))
+	reg := gathererOf(NewCollector(CollectorOptions{Source: f, Node: "ams", Reports: o.Reports, Now: o.Now, Cluster: o.Cluster}))
 	o.Registry = reg
 	text := get(server(t, o), "/metrics").Body.String()
 	for _, want := range []string{
@@ -435,8 +435,7 @@ func TestP6_NoisyVantageShows(t *testing.T) {
 			t.Errorf("%s: %d failing, noisy %v, want %+v", x.Vantage, x.Failing, x.Noisy, want)
 		}
 	}
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(NewCollector(CollectorOptions{Source: f, Node: "ams", Reports: o.Reports, Now: o.Now, Cluster: o.Cluster}))
+	reg := gathererOf(NewCollector(CollectorOptions{Source: f, Node: "ams", Reports: o.Reports, Now: o.Now, Cluster: o.Cluster}))
 	o.Registry = reg
 	if text := get(server(t, o), "/metrics").Body.String(); !strings.Contains(text, `rota_vantage_failing_targets{vantage="fra"} 3`) {
 		t.Errorf("no metric of it in\n%s", text)
@@ -470,8 +469,7 @@ func TestFollowerKnowsWhatItDoesNotHear(t *testing.T) {
 	if votes := c.Items[0].Votes; votes[0].Status != rota.Up || votes[1].Status != rota.Unknown || votes[1].Reason != "there is no leader to ask" {
 		t.Errorf("votes %+v", votes)
 	}
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(NewCollector(CollectorOptions{
+	reg := gathererOf(NewCollector(CollectorOptions{
 		Source: f, Node: "ams", Reports: func() []*rota.Report { return statustest.Reports(statustest.Start)[:1] }, Now: func() time.Time { return statustest.Start },
 		Cluster: func() status.ClusterStatus {
 			return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "fra1"}}
@@ -518,8 +516,7 @@ func TestVantageDetails(t *testing.T) {
 	if nyc := v.Items[2]; nyc.State != "abstaining" || nyc.Reason != "cut off" || nyc.Kind != "node" || v.Voting != 2 {
 		t.Errorf("got %+v of %d", nyc, v.Voting)
 	}
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(NewCollector(CollectorOptions{
+	reg := gathererOf(NewCollector(CollectorOptions{
 		Source: f, Node: "ams", Reports: o.Reports, VantageStats: o.VantageStats, Now: o.Now, Cluster: o.Cluster,
 	}))
 	o.Registry = reg
@@ -563,5 +560,22 @@ func TestDigestOfTheFilesStaysOnTheNode(t *testing.T) {
 		if got := get(s, "/api/v1/config?digest="+digest).Body.String(); got != want {
 			t.Errorf("%s: got %q, want %q", digest, got, want)
 		}
+	}
+}
+
+// Writing a large configuration takes seconds, which the node must not spend on a caller who has left.
+func TestConfigEndsWithItsRequest(t *testing.T) {
+	ctx, leave := context.WithCancel(t.Context())
+	written := 0
+	o := options(t, statustest.Night(t))
+	o.Config = func() iter.Seq[[]byte] {
+		return func(yield func([]byte) bool) {
+			for ; written < 10 && yield([]byte("part\n")); written++ {
+				leave()
+			}
+		}
+	}
+	if _, err := server(t, o).Reader.getConfig(ctx, &configInput{}); !errors.Is(err, context.Canceled) || written != 1 {
+		t.Errorf("%d parts were written, and the error is %v", written, err)
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status/statustest"
@@ -16,8 +14,7 @@ func TestShiftRequests(t *testing.T) {
 	x := statustest.Newest(t)
 	o := optionsOf(x)
 	o.Tokens[1].Names = auth.NameLimit{"api.example.org."}
-	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(NewCollector(CollectorOptions{Source: o.Source, Now: o.Now}))
+	registry := gathererOf(NewCollector(CollectorOptions{Source: o.Source, Now: o.Now}))
 	o.Registry = registry
 	s, limited := server(t, o), operatorToken
 	x.Edit(0, func(_ *rota.Service, all *rota.Spec) { all.Services[2].Publish = []string{"bind"} })

@@ -20,7 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -156,9 +155,7 @@ func TestTokensInClear(t *testing.T) {
 		if got := len(s.Advice) == 1 && strings.HasPrefix(s.Advice[0], "API tokens are sent without encryption"); got != want || len(s.Trouble) > 0 {
 			t.Errorf("%s: the status says %q, trouble %q", of, s.Advice, s.Trouble)
 		}
-		r := prometheus.NewRegistry()
-		r.MustRegister(nodeMetrics{n})
-		families, err := r.Gather()
+		families, err := checked(n.parts.WriteMetrics).Gather()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -21,24 +21,16 @@ import (
 	"github.com/rota-dns/rota/internal/witness"
 )
 
-// registry returns all metrics of this node. They are read when somebody asks for them.
-func (n *Node) registry() *prometheus.Registry {
-	r := prometheus.NewRegistry()
-	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		n.collector, nodeMetrics{n})
-	return r
-}
-
-// nodeMetrics makes metrics of the counters of the other packages. Labels come from the configuration or from rota
-// itself, never from the network.
-type nodeMetrics struct{ n *Node }
-
-// Describe sends nothing, since the series depend on the configuration.
-func (r nodeMetrics) Describe(chan<- *prometheus.Desc) {}
-
-// Collect sends the current values.
-func (r nodeMetrics) Collect(out chan<- prometheus.Metric) {
-	r.n.parts.WriteMetrics(api.MetricWriter{Out: out})
+// registry returns all metrics of this node. They are read when somebody asks for them. Labels come from the
+// configuration or from rota itself, never from the network.
+func (n *Node) registry() prometheus.Gatherer {
+	ofProcess := prometheus.NewRegistry()
+	ofProcess.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	write := func(w api.MetricWriter) {
+		n.collector.WriteMetrics(w)
+		n.parts.WriteMetrics(w)
+	}
+	return api.Metrics{Write: write, Others: ofProcess}
 }
 
 func (c *currentConfig) metrics(m api.MetricWriter) {
@@ -216,16 +208,20 @@ func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 	m.Counter("rota_dns_panics_total", "Queries that met a bug and got SERVFAIL.", s.Panics)
 	m.Gauge("rota_dns_tcp_connections", "TCP connections now.", float64(s.TCPOpen))
 	m.Counter("rota_dns_tcp_refused_total", "TCP connections closed to make room, or refused.", s.TCPClosed)
-	buckets, count := map[float64]uint64{}, uint64(0)
-	for _, l := range s.Latency {
-		count = l.Count
-		if l.Le > 0 {
-			buckets[l.Le.Seconds()] = l.Count
+	m.Histogram("rota_dns_response_duration_seconds", "From packet read to packet written.", latencyHistogram(s))
+}
+
+func latencyHistogram(s nameserver.Stats) rota.Histogram {
+	h := rota.Histogram{Sum: s.Took.Seconds()}
+	var faster uint64
+	for _, step := range s.Latency {
+		h.Counts = append(h.Counts, step.Count-faster)
+		faster = step.Count
+		if step.Le > 0 {
+			h.Bounds = append(h.Bounds, step.Le.Seconds())
 		}
 	}
-	m.Out <- prometheus.MustNewConstHistogram(
-		prometheus.NewDesc("rota_dns_response_duration_seconds", "From packet read to packet written.", nil, nil),
-		count, s.Took.Seconds(), buckets)
+	return h
 }
 
 func transferMetrics(m api.MetricWriter, t *nameserver.Transfers) {

@@ -38,13 +38,8 @@ import (
 	"github.com/rota-dns/rota/internal/witness"
 )
 
-// fullNode sends the metrics of a node with a cluster, probes, publishers and a name server.
-type fullNode struct{ n *Node }
-
-func (fullNode) Describe(chan<- *prometheus.Desc) {}
-
-func (b fullNode) Collect(out chan<- prometheus.Metric) {
-	m := api.MetricWriter{Out: out}
+// writeFullNode writes the metrics of a node with a cluster, probes, publishers and a name server.
+func writeFullNode(m api.MetricWriter) {
 	probeMetrics(m, probe.Stats{Kinds: []probe.KindStats{{Kind: rota.KindTCP, Results: []probe.ResultCount{{Class: rota.ClassOK}}}}})
 	publisherMetrics(m, publish.Status{Publisher: "bind", Leading: true, Zones: []publish.ZoneStatus{{Zone: "example.org.", RRsets: 1, LastRight: time.Now()}}}, time.Minute)
 	publisherMetrics(m, publish.Status{Publisher: "trial", Leading: true, DryRun: true, Zones: []publish.ZoneStatus{{Zone: "example.org."}}}, time.Minute)
@@ -81,7 +76,7 @@ func leaderCollector(n *Node) *api.Collector {
 }
 
 // metricsOf returns the names of a registry's metrics, with their labels.
-func metricsOf(t *testing.T, r *prometheus.Registry) map[string]string {
+func metricsOf(t *testing.T, r prometheus.Gatherer) map[string]string {
 	t.Helper()
 	families, err := r.Gather()
 	if err != nil {
@@ -119,9 +114,8 @@ func TestMetricsAreOnThePage(t *testing.T) {
 	if _, err := n.own.Load().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventShift, Actor: "a", Shift: &order}); err != nil {
 		t.Fatal(err)
 	}
-	there := metricsOf(t, n.registry())
-	more := prometheus.NewRegistry()
-	more.MustRegister(fullNode{n}, leaderCollector(n))
+	there := metricsOf(t, prometheus.Gatherers{n.registry()})
+	more := prometheus.Gatherers{checked(writeFullNode), checked(leaderCollector(n).WriteMetrics)}
 	for name, labels := range metricsOf(t, more) {
 		there[name] = labels
 	}
@@ -213,8 +207,7 @@ func TestPublisherMetrics(t *testing.T) {
 			map[string]float64{"rota_reconcile_last_success_timestamp_seconds": -1, "rota_publish_stopped": -1},
 		},
 	} {
-		r := prometheus.NewPedanticRegistry()
-		r.MustRegister(collects(func(m api.MetricWriter) { publisherMetrics(m, c.status, time.Minute) }))
+		r := checked(func(m api.MetricWriter) { publisherMetrics(m, c.status, time.Minute) })
 		families, err := r.Gather()
 		if err != nil {
 			t.Fatal(err)
@@ -231,11 +224,10 @@ func TestPublisherMetrics(t *testing.T) {
 	}
 }
 
-// collects makes a collector of a function.
-type collects func(api.MetricWriter)
-
-func (collects) Describe(chan<- *prometheus.Desc)       {}
-func (c collects) Collect(out chan<- prometheus.Metric) { c(api.MetricWriter{Out: out}) }
+// checked returns the metrics of a function. Gatherers also fails on duplicate series and on invalid names.
+func checked(write func(api.MetricWriter)) prometheus.Gatherer {
+	return prometheus.Gatherers{api.Metrics{Write: write}}
+}
 
 // queryCounters returns the counters of a name server after queries of many kinds, several times. It runs in real time,
 // since it has real clients.
@@ -308,10 +300,8 @@ type queriedServer struct {
 	next  int
 }
 
-func (*queriedServer) Describe(chan<- *prometheus.Desc) {}
-
-func (a *queriedServer) Collect(out chan<- prometheus.Metric) {
-	nameserverMetrics(api.MetricWriter{Out: out}, a.stats[a.next%len(a.stats)])
+func (a *queriedServer) write(m api.MetricWriter) {
+	nameserverMetrics(m, a.stats[a.next%len(a.stats)])
 	a.next++
 }
 
@@ -329,8 +319,7 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 	dir := t.TempDir()
 	var read *nodetest.Scrapes
 	synctest.Test(t, func(t *testing.T) {
-		queries := prometheus.NewRegistry()
-		queries.MustRegister(&queriedServer{stats: strangers})
+		queries := checked((&queriedServer{stats: strangers}).write)
 		c := nodetest.Start(t, dir, nodetest.WeekText, func(c *nodetest.Cluster) { c.MoreMetrics = queries })
 		day := func(what string, f func()) {
 			t.Helper()
