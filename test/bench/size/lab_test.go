@@ -58,7 +58,9 @@ func newLab(b *testing.B, s setup) *lab {
 	}
 	if s.bind {
 		server := peers.Start(b, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: zone + "."}}})
-		l.members[0].dns = server.Addr()
+		for _, n := range l.members {
+			n.dns = server.Addr()
+		}
 		l.publish = fmt.Sprintf("publish: {bind: {type: rfc2136, servers: [%q], zone: %s, key: update}}\nkeys: {update: {file: %q}}", server.Addr(), zone, peers.KeyFile(b))
 	}
 	for _, n := range l.members {

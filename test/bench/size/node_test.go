@@ -158,16 +158,21 @@ func (n *node) waitForVerdicts() string {
 // memory returns a size in /proc/PID/status.
 func (n *node) memory(key string) string {
 	n.b.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.process.Process.Pid))
+	return fmt.Sprintf("%d MB", n.numberIn("status", key)*1024/1_000_000)
+}
+
+// numberIn returns the number after a key in a file of /proc/PID.
+func (n *node) numberIn(file, key string) (number int) {
+	n.b.Helper()
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", n.process.Process.Pid, file))
 	if err != nil {
 		n.b.Fatal(err)
 	}
 	_, value, _ := strings.Cut(string(b), key+":")
-	var kiB int
-	if _, err := fmt.Sscan(value, &kiB); err != nil {
+	if _, err := fmt.Sscan(value, &number); err != nil {
 		n.b.Fatalf("%s: %v", key, err)
 	}
-	return fmt.Sprintf("%d MB", kiB*1024/1_000_000)
+	return number
 }
 
 // forgetPeak lets VmHWM, the most resident memory so far, begin again (proc_pid_clear_refs(5)).

@@ -37,18 +37,23 @@ func BenchmarkSmall(b *testing.B) {
 
 	usedBefore := make([]time.Duration, len(cases))
 	wakeupsBefore := make([]int, len(cases))
+	writtenBefore := make([]int, len(cases))
 	for i, c := range cases {
 		usedBefore[i] = c.node.used()
 		wakeupsBefore[i] = c.node.wakeups()
+		writtenBefore[i] = c.node.numberIn("io", "\nwrite_bytes")
 	}
 	time.Sleep(*restFor)
 
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(out, "\nat rest\tprocessor time, ms a minute\twake-ups a second\tanonymous memory\tresident memory")
+	fmt.Fprint(out, "\nat rest\tprocessor time, ms a minute\twake-ups a second\twritten to the disk, MB a day")
+	fmt.Fprintln(out, "\tanonymous memory\tresident memory")
 	for i, c := range cases {
 		used := (c.node.used() - usedBefore[i]).Seconds() * 1000 / restFor.Minutes()
 		wakeups := float64(c.node.wakeups()-wakeupsBefore[i]) / restFor.Seconds()
-		fmt.Fprintf(out, "%s\t%.0f\t%.0f\t%s\t%s\n", c.name, used, wakeups, c.node.memory("RssAnon"), c.node.memory("VmRSS"))
+		written := float64(c.node.numberIn("io", "\nwrite_bytes")-writtenBefore[i]) / 1e6 * 24 / restFor.Hours()
+		fmt.Fprintf(out, "%s\t%.0f\t%.0f\t%.0f", c.name, used, wakeups, written)
+		fmt.Fprintf(out, "\t%s\t%s\n", c.node.memory("RssAnon"), c.node.memory("VmRSS"))
 	}
 	out.Flush()
 }
