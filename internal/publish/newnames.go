@@ -210,6 +210,9 @@ func (p *Publisher) JudgeHost(ctx context.Context, host string, names []NewName)
 // sorted, and leave out the names whose first read has not ended.
 func (p *Publisher) WaitingNames() (ofSources, ofHosts []Wait) {
 	q := &p.newNames
+	if q.isEmpty() { // Each status asks several times, and on a follower, Source.State examines all targets.
+		return nil, nil
+	}
 	j := p.newJudge()
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -271,6 +274,12 @@ func (q *newNames) ofSources(name rota.Name) (out []*waitingName) {
 		}
 	}
 	return out
+}
+
+func (q *newNames) isEmpty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.sources) == 0 && len(q.hosts) == 0
 }
 
 func (q *newNames) wakeLoop() {
