@@ -323,7 +323,7 @@ func (s *Site) group(w http.ResponseWriter, r *http.Request) {
 	}
 	f.Static = v.State.ServiceList().Len() > manyServices
 	// A node runs one simulation at a time, so a page that updates itself must not delay the preview of an order.
-	openedByReader := sent.form == nil && r.Header.Get("Rota-Update") == ""
+	openedByReader := sent.form == nil && !isUpdate(r)
 	maySimulate := !f.Static && auth.AccessKnown.Allows(f.Caller.Role)
 	if openedByReader && maySimulate && !p.isDown() {
 		p.Forecast = s.simulate(r, api.WhatIfRequest{If: []string{p.failure()}})

@@ -86,3 +86,6 @@ func (w *watcher) get(r *http.Request) string {
 	}
 	return w.last
 }
+
+// isUpdate reports whether the script of an open page has sent a request, and not the page's reader.
+func isUpdate(r *http.Request) bool { return r.Header.Get("Rota-Update") != "" }

@@ -64,7 +64,27 @@ type serviceRow struct {
 }
 
 func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
-	ctx, f := r.Context(), s.frame(r, "/")
+	f, p, err := s.readOverview(r)
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	s.render(w, r, f, overviewPage(f, p))
+}
+
+// readOverview lets open pages take turns, but never delays the page that a reader has just asked for. During a large
+// outage, each update takes half a second, and twenty at once would leave the probes too little processor time.
+func (s *Site) readOverview(r *http.Request) (*frame, *overview, error) {
+	ctx := r.Context()
+	if isUpdate(r) {
+		select {
+		case s.overviewTurn <- struct{}{}:
+			defer func() { <-s.overviewTurn }()
+		case <-ctx.Done():
+			return nil, nil, ctx.Err()
+		}
+	}
+	f := s.frame(r, "/")
 	p := &overview{Query: r.FormValue("q"), Period: s.nodePeriod(r, f.Now)}
 	if !f.Embed && s.demo != nil {
 		p.Demo, p.DemoClients, p.DemoPast = s.demo.Servers(), s.demo.Clients(ctx), s.demoPast(r, p.Period)
@@ -72,8 +92,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	after, _ := strconv.Atoi(r.FormValue("after"))
 	summary, err := s.api.Reader.Summary("")
 	if err != nil {
-		s.fail(w, r, err)
-		return
+		return nil, nil, err
 	}
 	p.First, p.Problems, p.Heading = len(summary.Services) == 0, newProblemList(summary), overviewHeading(summary)
 	f.Title, f.Icon = p.Heading.Title, p.Heading.Look.Icon
@@ -85,7 +104,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 			p.Incidents = s.incidents(ctx, "", incidentsBeside)
 		}
 	}
-	s.render(w, r, f, overviewPage(f, p))
+	return f, p, nil
 }
 
 func overviewHeading(s *status.Summary) heading {

@@ -5,8 +5,13 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -140,4 +145,46 @@ func BenchmarkFilteredEvents(b *testing.B) {
 			}
 		})
 	}
+}
+
+// Open pages must not take all processors from the probes, and a reader must not wait behind these pages.
+func TestUpdatesOfTheOverviewTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isSlow atomic.Bool
+		var computing atomic.Int32
+		goOn := make(chan struct{})
+		_, h := siteWith(t, 2, func(o *api.Options) {
+			reports := o.Reports
+			o.Reports = func() []*rota.Report {
+				if isSlow.Load() {
+					computing.Add(1)
+					<-goOn
+				}
+				return reports()
+			}
+		})
+		asScript := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			r.Header.Set("Rota-Update", "1")
+			h.ServeHTTP(w, r)
+		})
+		askOnce(h, http.MethodGet, "/", nil) // The later requests share this fingerprint.
+		isSlow.Store(true)
+		var pages sync.WaitGroup
+		load := func(from http.Handler, wantComputing int32) {
+			pages.Go(func() {
+				if w := askOnce(from, http.MethodGet, "/", nil); w.Code != http.StatusOK {
+					t.Errorf("a page has the status %d", w.Code)
+				}
+			})
+			synctest.Wait()
+			if got := computing.Load(); got != wantComputing {
+				t.Errorf("%d pages are computed at once, want %d", got, wantComputing)
+			}
+		}
+		load(asScript, 1)
+		load(asScript, 1)
+		load(h, 2)
+		close(goOn)
+		pages.Wait()
+	})
 }

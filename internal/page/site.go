@@ -46,11 +46,14 @@ type Site struct {
 	demo    *Demo // nil: this is no demo
 	changed watcher
 	replies replies
+
+	overviewTurn chan struct{} // full while an update of the overview is computed
 }
 
 // Add adds the pages to the API's server. Call it before the server runs.
 func Add(o Options) *Site {
 	s := &Site{api: o.API, history: o.History, probe: o.Probe, node: o.Node, version: o.Version, now: o.Now}
+	s.overviewTurn = make(chan struct{}, 1)
 	if s.now == nil {
 		s.now = time.Now
 	}

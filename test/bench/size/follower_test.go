@@ -56,7 +56,7 @@ func (n *node) openPages() (closeAll func()) {
 	for i := range time.Duration(openPages) {
 		browsers.Go(func() {
 			for wait := reloadEvery * i / openPages; clock.Pause(ctx, wait, nil) == nil; wait = reloadEvery {
-				if r, err := n.request("/"); err == nil {
+				if r, err := n.request("/", "Rota-Update"); err == nil {
 					_, _ = io.Copy(io.Discard, r.Body) // only the load on the node matters
 					r.Body.Close()
 				}

@@ -66,13 +66,20 @@ func (n *node) launch(server *exec.Cmd) string {
 	return took(time.Since(n.begun), n.used())
 }
 
-// request sends a GET to the API over the unix socket, which needs no token.
-func (n *node) request(path string) (*http.Response, error) {
+// request sends a GET to the API over the unix socket, which needs no token. Each of the headers gets the value 1.
+func (n *node) request(path string, headers ...string) (*http.Response, error) {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", api.FindSocket(filepath.Join(n.dir, "data")))
 	}
 	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: patience}
-	return client.Get("http://localhost" + path)
+	r, err := http.NewRequest(http.MethodGet, "http://localhost"+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range headers {
+		r.Header.Set(name, "1")
+	}
+	return client.Do(r)
 }
 
 // await waits for a condition while the process runs.
