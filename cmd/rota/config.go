@@ -51,7 +51,6 @@ func newConfigCommand(ui *console, g *globals) *cobra.Command {
 			_, err = ui.out.Write(textfile.Decode(b))
 			return err
 		}
-		memory.PreferSpeed()
 		out, err := effectiveText(path, config.Options{NoSecrets: true, KeyNames: true})
 		if err != nil {
 			return err

@@ -3,12 +3,14 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"iter"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -30,7 +32,7 @@ func printingNode(t *testing.T) printed {
 	o, f := nightOptions()
 	withPublishers(&o, f, t.TempDir())
 	o.Probes = remembered
-	o.Config = func() []byte { return []byte(longSettings) }
+	o.Config = func() iter.Seq[[]byte] { return slices.Values([][]byte{[]byte(longSettings)}) }
 	h, a := apiFor(t, o, auth.RoleAdmin)
 	key := api.ZoneKeyView{Wanted: true, DS: "18902 13 2 " + strings.Repeat("AB", 32), DNSKEY: "257 3 13 " + strings.Repeat("Ps", 44)}
 	signed := api.List[api.SignedZoneView]{Items: []api.SignedZoneView{{Zone: "example.org", Keys: []api.ZoneKeyView{key}}}}

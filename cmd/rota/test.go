@@ -87,7 +87,9 @@ func failureFlags(c *cobra.Command, ui *console, g *globals) func(context.Contex
 		if o.Nodes, err = parseNodes(*nodes, cfg); err != nil {
 			return err
 		}
-		memory.PreferSpeed()
+		if cfg.Services.Len() <= fewServices {
+			memory.PreferSpeed()
+		}
 		r, err := failures.Try(ctx, cfg, o)
 		if err != nil {
 			return err
@@ -96,6 +98,9 @@ func failureFlags(c *cobra.Command, ui *console, g *globals) func(context.Contex
 		return cmp.Or(err, exitIf(r.Faults() > 0, exitcode.Found))
 	}
 }
+
+// fewServices is the size up to which the simulations may use more memory to save time. They may run on a small node.
+const fewServices = 300
 
 // parseNodes reads --nodes. Nodes without a name are n1, n2, and so on.
 func parseNodes(list []string, cfg *config.Config) (nodes []scenario.Node, err error) {

@@ -101,9 +101,18 @@ func (s *scrape) pair(name, value string) *dto.LabelPair {
 // MetricWriter adds metrics to a scrape. Labels are alternating names and values. Only one goroutine may use it.
 type MetricWriter struct{ to *scrape }
 
+// gaugeSeries has the parts of a series in one allocation. Most series are gauges.
+type gaugeSeries struct {
+	metric dto.Metric
+	gauge  dto.Gauge
+	value  float64
+}
+
 // Gauge sends a value that may rise and fall.
 func (w MetricWriter) Gauge(name, help string, v float64, labels ...string) {
-	w.to.add(dto.MetricType_GAUGE, name, help, &dto.Metric{Gauge: &dto.Gauge{Value: new(v)}}, labels)
+	s := &gaugeSeries{value: v}
+	s.metric.Gauge, s.gauge.Value = &s.gauge, &s.value
+	w.to.add(dto.MetricType_GAUGE, name, help, &s.metric, labels)
 }
 
 // Bool sends 1 or 0.

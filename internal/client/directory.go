@@ -168,9 +168,9 @@ func (o Options) invoker() []int {
 // configNamed reports whether the configuration file was named, and not found.
 func (o Options) configNamed() bool { return o.Config != "" || o.Getenv("ROTA_CONFIG") != "" }
 
-// largeConfig is the size from which on a configuration is not read whole to say that it has errors, because the
-// message that no node answers should come at once.
-const largeConfig = 256 << 10
+// largeConfig is the size from which on a configuration is not read whole to say that it has errors: with 100,000
+// services that takes seconds.
+const largeConfig = 1 << 20
 
 // configuredDataDir returns the data directory that the configuration names, or else Directory.whyGuessed. Both are
 // empty if there is no file and none was named. A file in the current folder counts only if it is nobody else's.

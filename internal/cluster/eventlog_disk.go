@@ -37,22 +37,41 @@ type store = Store
 // boltStore is the Store of a data directory.
 type boltStore struct {
 	*raftboltdb.BoltStore
-	testPath string
-	readOnly bool
+	testFile *os.File // nil: the disk was read-only or full at the start
+}
+
+// openTestFile returns nil unless the file has its page on the disk. It stays open, so that a test needs neither a free
+// descriptor nor free space, which the log does not need either.
+func openTestFile(path string) *os.File {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil
+	}
+	if errors.Join(writeTime(f), files.GiveToOwnerOfDir(path)) != nil {
+		_ = f.Close()
+		return nil
+	}
+	return f
+}
+
+// writeTime writes a text that changes, which no file system can skip as a duplicate.
+func writeTime(f *os.File) error {
+	_, err := f.WriteAt(fmt.Appendln(nil, time.Now().Unix()), 0)
+	return err
 }
 
 // TestWrite overwrites one page of a file beside the log. An idle node tests its disk every few seconds, and a
-// transaction of bbolt would write six pages and sync twice, which wears out an SD card.
+// transaction of bbolt writes six pages and syncs twice, which wears out an SD card.
 func (s boltStore) TestWrite() error {
-	if s.readOnly { // The log stays read-only until a restart, even if the disk has recovered.
-		return bolterrors.ErrDatabaseReadOnly
+	if s.testFile == nil {
+		return s.SetUint64([]byte("Tried"), uint64(time.Now().Unix()))
 	}
-	f, err := os.OpenFile(s.testPath, os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(f, time.Now().Unix()) // A changing text cannot be skipped as a duplicate.
-	return errors.Join(err, files.GiveToOwnerOfDir(s.testPath), f.Sync(), f.Close())
+	return errors.Join(writeTime(s.testFile), s.testFile.Sync())
+}
+
+func (s boltStore) Close() error {
+	_ = s.testFile.Close() // Nothing reads the file, and a nil file only returns an error.
+	return s.BoltStore.Close()
 }
 
 // disk is a store that reports failures and retries. raft panics when it cannot store its term; then a full disk would
@@ -114,11 +133,14 @@ func (d *dataDir) openDisk(through func(store) store) error {
 		if err != nil {
 			return err
 		}
-		var s store = boltStore{BoltStore: b, testPath: filepath.Join(d.path, diskTestFile), readOnly: d.readOnly != nil}
-		if through != nil {
-			s = through(s)
+		s := boltStore{BoltStore: b}
+		if d.readOnly == nil {
+			s.testFile = openTestFile(filepath.Join(d.path, diskTestFile))
 		}
 		d.disk = &disk{store: s, log: d.log, trouble: &d.trouble, closing: d.closing, testLock: make(chan struct{}, 1)}
+		if through != nil {
+			d.disk.store = through(s)
+		}
 		return nil
 	})
 }

@@ -249,16 +249,17 @@ func TestDiskTestLeavesTheLogAlone(t *testing.T) {
 	defer b.Close()
 	pagesWritten := func() int64 { return new(b.Stats().TxStats).GetWrite() }
 	before, path := pagesWritten(), filepath.Join(dir, "test")
-	err = boltStore{BoltStore: b, testPath: path}.TestWrite()
+	s := boltStore{b, openTestFile(path)}
+	err = errors.Join(os.Truncate(path, 0), s.TestWrite())
 	if text, _ := os.ReadFile(path); err != nil || len(text) == 0 || pagesWritten() != before {
 		t.Errorf("the test has written %q, and %d pages of the log: %v", text, pagesWritten()-before, err)
 	}
-	for name, broken := range map[string]boltStore{
-		"a lost folder":   {BoltStore: b, testPath: filepath.Join(dir, "lost", "test")},
-		"a read-only log": {BoltStore: b, testPath: path, readOnly: true},
-	} {
-		if broken.TestWrite() == nil {
-			t.Errorf("%s passes the test", name)
-		}
+	if s.testFile.Close(); s.TestWrite() == nil {
+		t.Error("a write that fails passes the test")
+	}
+
+	s = boltStore{b, openTestFile(filepath.Join(dir, "missing", "test"))}
+	if err := s.TestWrite(); err != nil || pagesWritten() == before {
+		t.Errorf("without its file, the test must write to the log: %v", err)
 	}
 }

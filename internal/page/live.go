@@ -89,3 +89,6 @@ func (w *watcher) get(r *http.Request) string {
 
 // isUpdate reports whether the script of an open page has sent a request, and not the page's reader.
 func isUpdate(r *http.Request) bool { return r.Header.Get("Rota-Update") != "" }
+
+// isSearch reports whether an update follows the reader's typing in the filter.
+func isSearch(r *http.Request) bool { return r.Header.Get("Rota-Update") == "search" }

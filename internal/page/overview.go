@@ -72,11 +72,11 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	s.render(w, r, f, overviewPage(f, p))
 }
 
-// readOverview lets open pages take turns, but never delays the page that a reader has just asked for. During a large
+// readOverview lets open pages take turns, but does not queue a load that a reader has caused. During a large
 // outage, each update takes half a second, and twenty at once would leave the probes too little processor time.
 func (s *Site) readOverview(r *http.Request) (*frame, *overview, error) {
 	ctx := r.Context()
-	if isUpdate(r) {
+	if isUpdate(r) && !isSearch(r) {
 		select {
 		case s.overviewTurn <- struct{}{}:
 			defer func() { <-s.overviewTurn }()

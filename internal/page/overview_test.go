@@ -163,10 +163,12 @@ func TestUpdatesOfTheOverviewTakeTurns(t *testing.T) {
 				return reports()
 			}
 		})
-		asScript := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			r.Header.Set("Rota-Update", "1")
-			h.ServeHTTP(w, r)
-		})
+		asScript := func(reason string) http.HandlerFunc {
+			return func(w http.ResponseWriter, r *http.Request) {
+				r.Header.Set("Rota-Update", reason)
+				h.ServeHTTP(w, r)
+			}
+		}
 		askOnce(h, http.MethodGet, "/", nil) // The later requests share this fingerprint.
 		isSlow.Store(true)
 		var pages sync.WaitGroup
@@ -181,9 +183,10 @@ func TestUpdatesOfTheOverviewTakeTurns(t *testing.T) {
 				t.Errorf("%d pages are computed at once, want %d", got, wantComputing)
 			}
 		}
-		load(asScript, 1)
-		load(asScript, 1)
+		load(asScript("1"), 1)
+		load(asScript("1"), 1)
 		load(h, 2)
+		load(asScript("search"), 3)
 		close(goOn)
 		pages.Wait()
 	})

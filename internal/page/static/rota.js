@@ -203,9 +203,12 @@
   };
 
   // load returns its failure, or null.
+  let hasTyped = false; // The reader waits for the next load, so rota must not queue it behind other pages.
   const load = async () => {
+    const reason = hasTyped ? "search" : "1";
+    hasTyped = false;
     const answer = await fetch(location.href, {
-      headers: {Accept: "text/html", "Rota-Update": "1"},
+      headers: {Accept: "text/html", "Rota-Update": reason},
       redirect: "manual",
       signal: AbortSignal.timeout(giveUpAfter * 1000),
     });
@@ -247,6 +250,7 @@
       to.searchParams.delete("before");
       if (e.target.value) to.searchParams.set("q", e.target.value); else to.searchParams.delete("q");
       history.replaceState(null, "", to);
+      hasTyped = true;
       refresh();
     }, 250);
   });
