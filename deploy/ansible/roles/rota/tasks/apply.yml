@@ -47,17 +47,28 @@
 
 # If a node is down already, the restart of another node could cost the cluster its majority.
 - name: Check that all nodes answer before a restart
-  ansible.builtin.command: rota cluster verify -o json
-  register: rota_before
-  until:
-    - rota_before.stdout != ''
-    - (rota_before.stdout | from_json).members | rejectattr('answers') | list == []
-  retries: 10
-  delay: 2
   when: rota_to_restart | length > 0
-  changed_when: false
-  failed_when: false
   run_once: true
+  vars:
+    rota_all_answer: >-
+      {{ rota_before.stdout != '' and (rota_before.stdout | from_json).members | rejectattr('answers') | list == [] }}
+  block:
+    - name: Verify the cluster before a restart
+      ansible.builtin.command: rota cluster verify -o json
+      register: rota_before
+      until: rota_all_answer | bool
+      retries: 10
+      delay: 2
+      changed_when: false
+      failed_when: false
+
+    # With failed_when, Ansible continues after the last retry.
+    - name: Stop if a node does not answer
+      ansible.builtin.fail:
+        msg: >-
+          The role restarts no node while a node does not answer. Repair or remove that node, and run the playbook again:
+          {{ (rota_before.stdout | from_json).problems | join('; ') if rota_before.stdout else rota_before.stderr }}
+      when: not rota_all_answer | bool
 
 - name: Restart one node at a time
   ansible.builtin.include_tasks: restart.yml

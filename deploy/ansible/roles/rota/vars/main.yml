@@ -17,6 +17,9 @@ rota_sponsor: "{{ (rota_members or ansible_play_batch) | first }}"
 # The troubles of a node whose edited file waits for a restart.
 rota_restart_troubles: [config_needs_restart, config_partial]
 
+# Such a node also differs from the configuration in force as soon as another node has restarted with the edit.
+rota_file_troubles: "{{ rota_restart_troubles + ['config_differs', 'zone_differs', 'zones_refused'] }}"
+
 # The leader comes last, so that the leadership moves only once.
 rota_to_restart: >-
   {{ ansible_play_batch | map('extract', hostvars) | selectattr('rota_needs_restart')
