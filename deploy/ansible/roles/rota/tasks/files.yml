@@ -40,9 +40,11 @@
   loop: "{{ rota_saved_secrets.results | selectattr('backup_file', 'defined') | list }}"
   no_log: true
 
+# Unlike fail, assert prints each line of its message on a separate line.
 - name: Stop if the configuration is invalid
-  ansible.builtin.fail:
-    msg: "{{ rota_validation.stderr_lines }}"
+  ansible.builtin.assert:
+    that: rota_validation.rc == 0
+    fail_msg: "{{ rota_validation.stderr_lines }}"
   when: rota_validation.rc != 0
 
 - name: Install node.yaml
