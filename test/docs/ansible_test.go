@@ -114,6 +114,15 @@ func TestAnsible(t *testing.T) {
 	a.onAll("cmp /usr/bin/rota /mnt/rota && cmp /proc/$(systemctl show -P MainPID rota)/exe /mnt/rota")
 	a.checkCluster("192.0.2.10", "192.0.2.11")
 	a.checkClient()
+
+	t.Log("an edit that fails at the first restart, because its port is in use")
+	leader = a.leader()
+	leadersProcess := a.m[leader].output(t, process)
+	a.write("rota.yaml", read(t, "deploy/ansible/rota.yaml")+`api: {listen: "127.0.0.1:3648"}`+"\n")
+	a.fail("has new problems after the restart")
+	if a.m[leader].output(t, process) != leadersProcess {
+		t.Error("the role has gone on to restart the leader")
+	}
 }
 
 // ansibleLab is a copy of deploy/ansible, and the three empty machines of its inventory. They see the copy as /mnt.
