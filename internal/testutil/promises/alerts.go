@@ -17,7 +17,7 @@ type alert struct {
 
 	text      string
 	described time.Duration // when the receiver got that text
-	waits     bool          // a message has named the command that ends it
+	waitsFor  string        // the command that ends it, if a message has named that command
 }
 
 func (a alert) isOutage() bool { return a.level == levelOutage }
@@ -64,7 +64,11 @@ func (all alerts) after(m Message) alerts {
 func (a alert) describedBy(p Problem, m Message, id string) alert {
 	a.text = p.Subject + " " + p.Text
 	a.described = m.Received
-	a.waits = p.Ends && strings.Contains(m.Text, p.Next)
+	// A message has only one next command, so a later message about other problems does not repeat this command.
+	wasNamed := a.waitsFor == p.Next || strings.Contains(m.Text, p.Next)
+	if a.waitsFor = ""; p.Ends && wasNamed {
+		a.waitsFor = p.Next
+	}
 	if _, isOfService := (Entry{ID: id}).service(); !isOfService {
 		a.names = p.names()
 	}
@@ -111,7 +115,7 @@ func (j *judge) knewOutageOf(name string) times {
 // unresolved returns the ids of the open alerts that wait for no command.
 func (r *Record) unresolved() (ids []string) {
 	for id, a := range r.knowledge()[len(r.Messages)] {
-		if !a.waits {
+		if a.waitsFor == "" {
 			ids = append(ids, id)
 		}
 	}

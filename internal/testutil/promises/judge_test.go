@@ -186,3 +186,22 @@ func TestCausesCoverOnlyTheirOwnBreaches(t *testing.T) {
 		t.Errorf("the unneeded causes are %s", got)
 	}
 }
+
+func TestAlertWaitsOnlyForACommandThatWasNamed(t *testing.T) {
+	message := func(next, text string) Message {
+		return Message{Text: text, Open: []Entry{{ID: "a"}}, Problems: []Problem{{IDs: []string{"a"}, Next: next, Ends: true}}}
+	}
+	const command = "rota failback a"
+	for name, c := range map[string]struct {
+		messages []Message
+		waits    bool
+	}{
+		"named in an earlier message": {[]Message{message(command, command), message(command, "other news")}, true},
+		"never named":                 {[]Message{message(command, "news"), message(command, "other news")}, false},
+		"another command is needed":   {[]Message{message(command, command), message("rota apply", "other news")}, false},
+	} {
+		if open := (&Record{Messages: c.messages}).unresolved(); (len(open) == 0) != c.waits {
+			t.Errorf("%s: the unresolved alerts are %q", name, open)
+		}
+	}
+}
