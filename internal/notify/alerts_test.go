@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -368,5 +369,22 @@ func TestConfirmedAlertEndsAtOnceAfterARestart(t *testing.T) {
 	news := memory.Look(late, second, timing).Next(late, second, timing)
 	if len(news.Over) != 1 || news.Over[0].unconfirmed {
 		t.Errorf("over: %+v", news.Over)
+	}
+}
+
+// A message has one next command. But a problem that only a command ends must name that command when it is new.
+func TestNewProblemNamesTheCommandThatEndsIt(t *testing.T) {
+	listed := func(next string, ends, isNew bool) Listed {
+		return Listed{Problem: problem.Problem{Subject: "a", Level: problem.LevelWarning, Next: next, Ends: ends}, New: isNew}
+	}
+	m := Message{Problems: []Listed{
+		listed("rota apply", true, true), listed("rota failback", true, true),
+		listed("rota explain", false, true), listed("rota thaw", true, false),
+	}}
+	text := m.write(maxWritten, maxNames)
+	for command, want := range map[string]bool{"rota apply": true, "rota failback": true, "rota explain": false, "rota thaw": false} {
+		if strings.Contains(text, command) != want {
+			t.Errorf("%s is named: %v, want %v, in:\n%s", command, !want, want, text)
+		}
 	}
 }

@@ -270,7 +270,7 @@ func (m *Message) write(detailed, named int) string {
 			if detail := said.onlyNew(cutAtSpace(m.detail(p), maxDetail)); detail != "" {
 				b.WriteString("  " + detail + "\n")
 			}
-			if p == lead && p.Ends {
+			if p.Ends && (p == lead || p.New) { // Such a problem stays until somebody knows its command.
 				b.WriteString("  To end it: " + p.Next + "\n")
 			} else if p == lead {
 				b.WriteString("  Next: " + p.Next + "\n")
