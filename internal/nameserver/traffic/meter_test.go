@@ -119,12 +119,17 @@ func TestNoAnswerIsLostWhileTheTableIsReplaced(t *testing.T) {
 }
 
 func TestCountingDoesNotAllocate(t *testing.T) {
-	m, keys := meterOf(t, 3000, 1, 2), keysOf(3000, 1, 2)
-	// The count is that of the whole process, so a single run would also show a stray allocation of Go's runtime.
-	diff(t, "allocations", testing.AllocsPerRun(5, func() { // a run before the measured runs takes the first keys
-		m.answer(keys[:1000]...)
-		keys = keys[1000:]
-	}), 0)
+	// AllocsPerRun counts the whole process. An allocation of the meter occurs in every attempt, unlike a stray
+	// allocation of Go's runtime.
+	var attempts []float64
+	for range 3 {
+		m, keys := meterOf(t, 3000, 1, 2), keysOf(3000, 1, 2)
+		attempts = append(attempts, testing.AllocsPerRun(1, func() { // the run before the measured one takes the first half
+			m.answer(keys[:3000]...)
+			keys = keys[3000:]
+		}))
+	}
+	diff(t, "allocations", slices.Min(attempts), 0)
 }
 
 func TestCountingWaitsForNoReader(t *testing.T) {
