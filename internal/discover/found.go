@@ -25,6 +25,13 @@ type found struct {
 	began, ended time.Time // of the last lookup
 }
 
+// saysTheSame reports whether two results are equal in everything that changedNames reads.
+func (f *found) saysTheSame(other *found) bool {
+	sameAddresses := slices.Equal(f.addresses, other.addresses) && slices.Equal(f.former, other.former)
+	sameOutcome := f.failed == other.failed && f.fromDNS == other.fromDNS && f.aliasFails == other.aliasFails
+	return sameAddresses && sameOutcome
+}
+
 // changedNames returns the host names that the state must change, after these lookups.
 func changedNames(st *state.State, all map[rota.Name]*found) []rota.ResolvedName {
 	names := st.Catalog().HostNames()

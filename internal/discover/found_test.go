@@ -2,6 +2,7 @@ package discover
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -133,5 +134,65 @@ func TestFailedLookupThatChangesNothing(t *testing.T) {
 				t.Errorf("%s: %v after %d events", name, w.state.Resolved(), w.events)
 			}
 		})
+	}
+}
+
+// BenchmarkAliases measures the first lookups of aliases while the resolver fails. The time for each alias must not grow
+// with their number.
+func BenchmarkAliases(b *testing.B) {
+	for _, count := range []int{600, 6000} {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			w := newWorld(b)
+			services := make([]rota.Service, count)
+			for i := range services {
+				alias := rota.Endpoint{Name: rota.Name(fmt.Sprintf("cdn%05d.test.", i)), Weight: 1, Alias: true}
+				name := rota.Name(fmt.Sprintf("s%05d.test.", i))
+				services[i] = rota.Service{Name: name, TTL: 30, Safety: rota.DefaultSafety(), ByName: []rota.Endpoint{alias}}
+				w.set(string(alias.Name), "fails")
+			}
+			w.mustApply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n1", Term: 1, Format: rota.NewestFormat}})
+			w.mustApply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: services}})
+			for b.Loop() {
+				w.run(func(n *Names) {
+					for len(n.Troubles()) < count {
+						time.Sleep(10 * time.Millisecond)
+					}
+				})
+			}
+			b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*count), "µs/alias")
+		})
+	}
+}
+
+// Only the last lookup of a name shows that the resolver works, so its failure or removal withdraws that evidence.
+func TestResolvedSinceFollowsTheLastLookups(t *testing.T) {
+	n := &Names{found: map[rota.Name]*found{}}
+	at := func(second int) time.Time { return time.Unix(int64(second), 0) }
+	wantNewest := func(when string, second int) {
+		t.Helper()
+		if !n.resolvedSince(at(second)) || n.resolvedSince(at(second+1)) {
+			t.Errorf("%s: the newest lookup is %+v, want that of second %d", when, n.newest, second)
+		}
+	}
+	n.set(t.Context(), "c.test.", &found{fromDNS: true, began: at(3)})
+	n.set(t.Context(), "a.test.", &found{fromDNS: true, began: at(1)})
+	n.set(t.Context(), "b.test.", &found{fromDNS: true, began: at(2)})
+	wantNewest("all resolve", 3)
+	n.set(t.Context(), "c.test.", &found{failed: true, began: at(4)})
+	wantNewest("c fails", 2)
+	n.forget("b.test.")
+	wantNewest("b is removed", 1)
+}
+
+// If saysTheSame missed a difference, the state would not follow that lookup.
+func TestSaysTheSameSeesEveryDifference(t *testing.T) {
+	some := []netip.Addr{netip.MustParseAddr("192.0.2.1")}
+	for _, f := range []found{{addresses: some}, {former: some}, {failed: true}, {fromDNS: true}, {aliasFails: true}} {
+		if f.saysTheSame(&found{}) {
+			t.Errorf("%+v counts as an empty result", f)
+		}
+	}
+	if later := (found{began: time.Now(), ended: time.Now()}); !later.saysTheSame(&found{}) {
+		t.Error("the time of a lookup counts as a difference")
 	}
 }

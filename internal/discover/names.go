@@ -42,9 +42,10 @@ type Names struct {
 	// Abstains reports whether this node has a fault of its own. Then a failed lookup says nothing about an alias. It may be nil.
 	Abstains func() bool
 
-	mu    sync.Mutex // guards what follows
-	found map[rota.Name]*found
-	test  chan struct{} // see nextTest
+	mu     sync.Mutex // guards what follows
+	found  map[rota.Name]*found
+	newest *found        // of the values in found that are fromDNS, the one that began last; nil if there is none
+	test   chan struct{} // see nextTest
 }
 
 // Trouble is a host name that cannot be looked up, or that has addresses which cannot be used.
@@ -93,7 +94,7 @@ func (n *Names) Run(ctx context.Context) {
 	defer func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.found = nil
+		n.found, n.newest = nil, nil
 	}()
 	var lookups sync.WaitGroup
 	defer lookups.Wait()
@@ -156,12 +157,7 @@ func (n *Names) difference(st *state.State) []rota.ResolvedName {
 func (n *Names) resolvedSince(t time.Time) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, f := range n.found {
-		if f.fromDNS && !f.began.Before(t) {
-			return true
-		}
-	}
-	return false
+	return n.newest != nil && !n.newest.began.Before(t)
 }
 
 // testResolver lets the names that resolve be looked up again, before their TTLs end.
@@ -183,22 +179,47 @@ func (n *Names) nextTest() <-chan struct{} {
 func (n *Names) set(ctx context.Context, name rota.Name, f *found) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if ctx.Err() == nil {
-		n.found[name] = f
+	if ctx.Err() != nil {
+		return
 	}
+	replaced := n.found[name]
+	n.found[name] = f
+	n.noteIfNewest(f)
+	n.findNewestAfterLoss(replaced)
 }
 
 func (n *Names) forget(name rota.Name) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	forgotten := n.found[name]
 	delete(n.found, name)
+	n.findNewestAfterLoss(forgotten)
+}
+
+// noteIfNewest updates the field newest for a result that is in found. The caller holds the lock.
+func (n *Names) noteIfNewest(f *found) {
+	isLater := n.newest == nil || !f.began.Before(n.newest.began)
+	if f.fromDNS && isLater {
+		n.newest = f
+	}
+}
+
+// findNewestAfterLoss updates the field newest after a result, which may be nil, has left found. The caller holds the lock.
+func (n *Names) findNewestAfterLoss(lost *found) {
+	if lost == nil || lost != n.newest {
+		return
+	}
+	n.newest = nil
+	for _, f := range n.found {
+		n.noteIfNewest(f)
+	}
 }
 
 // work is what the lookups of all names share.
 type work struct {
 	lookup Lookup
 	slots  chan struct{} // has an element for each lookup that runs
-	news   chan struct{} // a lookup has ended
+	news   chan struct{} // a lookup has had a new result
 }
 
 // follow looks up one name until ctx ends.
@@ -227,7 +248,7 @@ func (n *Names) follow(ctx context.Context, name rota.Name, family rota.AddressF
 			next.failed, test = true, nil
 			if st := n.State(); n.Abstains != nil && n.Abstains() {
 				next.aliasFails = last.aliasFails
-			} else if !errors.Is(err, errOwnService) && isAlias(st, name) {
+			} else if !errors.Is(err, errOwnService) && st.Catalog().IsAliasHost(name) {
 				if next.aliasFails = othersResolve; !othersResolve && !st.Resolved().Of(name).Failing {
 					n.testResolver()
 				}
@@ -246,11 +267,14 @@ func (n *Names) follow(ctx context.Context, name rota.Name, family rota.AddressF
 			n.Log.Info("a host name of endpoints can be looked up again", "name", name.Short())
 		}
 		n.set(ctx, name, next)
-		last = next
-		select {
-		case w.news <- struct{}{}:
-		default:
+		// Run compares all names with the state, which would take quadratic time if every lookup woke it.
+		if !next.saysTheSame(last) {
+			select {
+			case w.news <- struct{}{}:
+			default:
+			}
 		}
+		last = next
 		if clock.Pause(ctx, testWait, nil) != nil {
 			return
 		}

@@ -20,7 +20,7 @@ import (
 
 // world has a state, and a resolver that answers from a table: addresses, "fails", "hangs", or nothing for a name that does not exist.
 type world struct {
-	t *testing.T
+	t testing.TB
 
 	mu      sync.Mutex // guards what follows
 	state   *state.State
@@ -36,7 +36,7 @@ type world struct {
 	begun   time.Time
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t testing.TB) *world {
 	return &world{t: t, state: &state.State{}, changed: make(chan struct{}), says: map[string]string{}, aliases: map[string]rota.Name{}, at: map[string][]time.Duration{}, ttl: time.Minute, begun: time.Now()}
 }
 

@@ -43,7 +43,8 @@ func search(ctx context.Context, lookup Lookup, st *state.State, name rota.Name,
 	if !allNotFound(errs) || askedAs(name) == name.Short() {
 		return answers, errs
 	}
-	if found, foundErrs := ask(name.Short()); slices.Contains(foundErrs, nil) && !isAlias(st, name) {
+	// Clients look up an alias themselves, and do not have the search domains of this machine.
+	if found, foundErrs := ask(name.Short()); slices.Contains(foundErrs, nil) && !st.Catalog().IsAliasHost(name) {
 		if _, wildcard := ask(noHost + name.Parent().Short()); allNotFound(wildcard) {
 			return found, foundErrs
 		}
@@ -54,14 +55,4 @@ func search(ctx context.Context, lookup Lookup, st *state.State, name rota.Name,
 
 func allNotFound(errs []error) bool {
 	return !slices.ContainsFunc(errs, func(err error) bool { return !notFound(err) })
-}
-
-// isAlias reports whether clients get a name in a CNAME record. They do not have the search domains of this machine.
-func isAlias(st *state.State, name rota.Name) bool {
-	for range st.ServiceList().Like(func(v *rota.Service) bool {
-		return slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return e.Alias && !e.OnlyMonitored() && e.Name == name })
-	}) {
-		return true
-	}
-	return false
 }

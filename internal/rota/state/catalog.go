@@ -28,6 +28,7 @@ type Catalog struct {
 	aliases   map[rota.Name][]rota.Name // by service: the services with SameAs, sorted
 	hostNames []rota.Name               // of endpoints and monitors, sorted
 	families  rota.HostFamilies         // of those host names
+	inCNAMEs  []rota.Name               // those host names that are alias endpoints, sorted
 	srvOwners map[rota.Name]rota.Name   // the services of the SRV records that have a Domain
 }
 

@@ -220,7 +220,7 @@ func (b *compiler) index() *edit {
 	e := &edit{next: c, changed: make([]rota.Name, 0, len(b.edits))}
 	c.services, c.targets, c.targetIDs = before.services, before.targets, before.targetIDs
 	c.aliases, c.hostNames, c.endpoints = c.findAliases(), before.hostNames, before.endpoints
-	c.ownProbes, c.families = before.ownProbes, before.families
+	c.ownProbes, c.families, c.inCNAMEs = before.ownProbes, before.families, before.inCNAMEs
 	c.sources = before.sources
 	if !immutable.SameSlice(before.found, c.found) {
 		c.sources = nil
@@ -267,6 +267,7 @@ func (b *compiler) index() *edit {
 		slices.Sort(c.hostNames)
 		c.hostNames = slices.Compact(c.hostNames)
 		c.families = hostFamilies(c.services)
+		c.inCNAMEs = aliasHosts(c.services)
 	}
 	return e
 }

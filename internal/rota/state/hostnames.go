@@ -18,6 +18,26 @@ func (s *State) Resolved() rota.ResolvedNames { return s.resolved }
 // HostNames returns the host names of endpoints and monitors that are looked up, sorted. The slice must not be changed.
 func (c *Catalog) HostNames() []rota.Name { return c.hostNames }
 
+// IsAliasHost reports whether a host name is an alias endpoint, so that clients get the name in a CNAME record.
+func (c *Catalog) IsAliasHost(name rota.Name) bool {
+	_, found := slices.BinarySearch(c.inCNAMEs, name)
+	return found
+}
+
+// aliasHosts returns the host names of all alias endpoints, sorted.
+func aliasHosts(services immutable.List[packedService]) []rota.Name {
+	var out []rota.Name
+	for p := range servicesLike(services, (*rota.Service).HasAliases) {
+		for _, e := range p.kind.like.ByName {
+			if e.Alias && !e.OnlyMonitored() {
+				out = append(out, e.Name)
+			}
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
 // HostFamilies says in which address families the host names are looked up. The map must not be changed.
 func (c *Catalog) HostFamilies() rota.HostFamilies { return c.families }
 
