@@ -379,3 +379,34 @@ func BenchmarkJudge(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N)/names, "µs/service")
 }
+
+// BenchmarkJudgePlaces judges services that have endpoints at three of twelve sites, and send each client to the nearest.
+func BenchmarkJudgePlaces(b *testing.B) {
+	const names, sites = 300, 12
+	var text strings.Builder
+	for i := range names {
+		fmt.Fprintf(&text, "  s%d.example.org:\n    check: 'https://{}/'\n    policy: {place: nearest}\n    endpoints:\n", i)
+		for _, distance := range []int{0, 1 + i%4, 5 + i%7} {
+			site := (i + distance) % sites
+			fmt.Fprintf(&text, "      - {address: 10.%d.%d.%d, site: dc%d}\n", site, i/250, i%250+1, site)
+		}
+	}
+	text.WriteString("dns: {zones: {example.org: {ns: [ns1.example.net, ns2.example.net]}}}\nsites:\n")
+	for site := range sites {
+		var next []string
+		for distance := 1; distance < sites; distance++ {
+			next = append(next, fmt.Sprint("dc", (site+distance)%sites))
+		}
+		serves := "default"
+		if site > 0 {
+			serves = fmt.Sprintf("100.64.%d.0/24", site)
+		}
+		fmt.Fprintf(&text, "  dc%d: {next: [%s], serves: [%s]}\n", site, strings.Join(next, ", "), serves)
+	}
+	facts := goodFacts(begin(b, text.String()).State())
+	b.ReportAllocs()
+	for b.Loop() {
+		readiness.NewJudge(facts).All(nil)
+	}
+	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N)/names, "µs/service")
+}

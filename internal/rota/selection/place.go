@@ -65,18 +65,13 @@ func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selec
 }
 
 func (c *placeChooser) chooseEach(previous func(rota.Place) *Selection) []*Selection {
-	out := make([]*Selection, c.sites.Places())
 	if !c.Failback && !c.OnlyHeld { // otherwise a place could fail over to what waits, and hold all other sites
 		c.findAwaitingFailback(func(p rota.Place) *Selection { return cmp.Or(previous(p), new(Selection)) })
 	}
 	waited := c.awaitFailback
-	for p := range c.sites.Places() {
-		out[p] = c.choose(c.service, p, previous(p))
-	}
+	out := c.chooseForPlaces(previous)
 	if c.findAwaitingFailback(func(p rota.Place) *Selection { return out[p] }); !maps.Equal(c.awaitFailback, waited) {
-		for p := range c.sites.Places() {
-			out[p] = c.choose(c.service, p, previous(p))
-		}
+		return c.chooseForPlaces(previous)
 	}
 	return out
 }
