@@ -94,7 +94,7 @@ func memberTable(members []cluster.Member) *view.Table {
 		switch {
 		case m.Self:
 			contact = "self"
-		case m.LastContact >= 0:
+		case m.LastContact >= 0 && !m.Leader: // The contacts are those of the leader.
 			contact = view.DurationText(max(m.LastContact, 1))
 		case !m.SilentSince.IsZero():
 			contact = "silent"
