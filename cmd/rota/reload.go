@@ -28,7 +28,7 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 			"when the file changes. To preview an edit, save it as rota.yaml.draft.tmp, and use --dry-run.",
 	}
 	dryRun := c.Flags().Bool("dry-run", false, "show what would change, and change nothing")
-	force := c.Flags().Bool("force", false, "make this node's file the newest edit of the cluster")
+	force := c.Flags().Bool("force", false, "make this node's file and its files with targets the newest edits")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		if _, err := os.Stat(g.Config); g.Config != "" && err != nil {
 			return fmt.Errorf("%w; a reload reads the file with which rota was started; --config only selects which daemon to contact", err)

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
@@ -143,14 +144,18 @@ func (n *Node) reloadOnRequest(ctx context.Context, force bool) error {
 	}
 	files := func() string { return n.current.config().Sources.Fingerprint() }
 	before := files()
+	mayHaveMissedEdits := false
 	if force {
-		own.tryToCatchUp(ctx) // an outdated state might have the file already
+		mayHaveMissedEdits = !own.tryToCatchUp(ctx) // an outdated state might have the file already
 		err = n.file.Force(ctx, "forced over the API")
 	} else {
 		err = n.reload(ctx, "requested over the API")
 	}
 	if err != nil {
 		return membership.APIError(err)
+	}
+	if mayHaveMissedEdits && !own.tryToCatchUp(ctx) {
+		return fmt.Errorf("%w: this node cannot tell whether its file is in force; repeat the command when it reaches a leader", api.ErrNoLeader)
 	}
 	return own.checkFileIsInForce(ctx, force || files() != before)
 }

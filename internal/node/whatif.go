@@ -92,6 +92,11 @@ func (own *ownLog) readDraft(ctx context.Context, st *state.State, old *config.C
 	if isOlder {
 		edit.Notes = append(edit.Notes, "The file is older than the configuration in force, so only `rota reload --force` makes these changes.")
 	}
+	if older := own.discovery.OlderTargetFiles(); len(older) > 0 {
+		note := "`rota reload --force` would also bring back the older targets in " + humanize.Names(older, 5) +
+			", which this preview leaves out. To keep the targets in force, first copy the newer files to this node."
+		edit.Notes = append(edit.Notes, note)
+	}
 	if applies || isOlder {
 		edit.Config = next
 		edit.Spec, _ = configfile.SpecOf(next)

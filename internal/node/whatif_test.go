@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -180,4 +182,35 @@ func TestPreviewComparesWithWhatIsInForce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPreviewNamesOlderTargets(t *testing.T) {
+	testhelp.Long(t)
+	t.Parallel()
+	dir := t.TempDir()
+	targetsOf := func(node string) string { return filepath.Join(dir, "targets-of-"+node, "www.json") }
+	for _, node := range []string{"a", "b", "c"} {
+		if err := os.Mkdir(filepath.Dir(targetsOf(node)), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		nodetest.WriteTarget(t, targetsOf(node), "192.0.2.1")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, dir, `discover: [{type: file, path: "`+targetsOf("{node}")+`", service: www.example.test, publish: bind}]`)
+		time.Sleep(time.Minute)
+		leader := c.Leader()
+		nodetest.WriteTarget(t, targetsOf(leader.Name), "192.0.2.2")
+		time.Sleep(time.Minute)
+		for m, want := range map[*nodetest.Node]bool{leader: false, leader.Others()[0]: true} {
+			n := inside(m)
+			n.LoadDraft = func() (*config.Config, []string, error) { return m.Config(), nil, nil }
+			out, err := n.whatIf(t.Context(), api.Question{State: n.State(), Reload: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if notes := strings.Join(out.Notes, " "); strings.Contains(notes, "older targets in "+targetsOf(m.Name)) != want {
+				t.Errorf("node %s notes %q", m.Name, notes)
+			}
+		}
+	})
 }

@@ -4,7 +4,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/nodetest"
@@ -64,6 +67,29 @@ func TestFileEditedWhileNodeWasStopped(t *testing.T) {
 		m.End()
 		m.Start() // its edit counts only once
 		expectEndpoints(c, 3)
+	})
+}
+
+// A node that is cut off takes its file to be in force, so a forced reload would succeed without any effect.
+func TestForcedReloadNeedsALeader(t *testing.T) {
+	const text = "services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: bind}}\n"
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, dir, text)
+		time.Sleep(time.Minute)
+		leader := c.Leader()
+		m := leader.Others()[0]
+		m.CutOff()
+		nodetest.WriteAndReload(leader, strings.Replace(text, "2.2]", "2.2, 192.0.2.3]", 1))
+		m.WantRefusal("POST reload?force=true", "{}", "when it reaches a leader")
+
+		m.Reconnect()
+		time.Sleep(time.Minute)
+		forceReload(m)
+		time.Sleep(time.Minute)
+		if got := nodetest.EndpointsOf(leader.State()); got != 2 {
+			t.Errorf("the leader has %d endpoints, want the 2 of the forced file", got)
+		}
 	})
 }
 

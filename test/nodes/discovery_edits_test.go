@@ -33,12 +33,14 @@ func TestLatestEditOfASourceCounts(t *testing.T) {
 			n.rename(n.follower, "www")
 			n.move(n.leader, "192.0.2.2")
 		}, "www 192.0.2.2"},
-		"a follower undoes its edit of the targets": {func(n nodes) {
-			n.lead(n.follower)
+		"old targets reach a follower late": {func(n nodes) {
+			third := n.leader.Others()[1]
+			n.move(n.leader, "192.0.2.2")
+			n.move(third, "192.0.2.2")
+			n.move(n.leader, "192.0.2.3")
 			n.move(n.follower, "192.0.2.2")
-			n.lead(n.leader)
-			n.move(n.follower, "192.0.2.1")
-		}, "www 192.0.2.1"},
+			n.lead(third)
+		}, "www 192.0.2.3"},
 		"the leader lacks the edit, and goes on reading": {func(n nodes) {
 			n.rename(n.follower, "new")
 			n.move(n.leader, "192.0.2.2")
@@ -57,14 +59,14 @@ func TestLatestEditOfASourceCounts(t *testing.T) {
 			n.lead(n.leader)
 			forceReload(n.leader)
 		}, "www 192.0.2.1"},
-		"a follower forces what the leader has": {func(n nodes) {
+		"a follower forces the block that the leader has": {func(n nodes) {
 			third := n.leader.Others()[1]
 			n.lead(third)
 			n.rename(third, "new")
 			n.move(third, "192.0.2.2")
 			n.lead(n.leader)
 			forceReload(n.follower)
-		}, "www 192.0.2.1"},
+		}, "www 192.0.2.2"},
 		"changes at the start": {func(n nodes) {
 			n.follower.End()
 			n.rename(n.follower, "found")

@@ -315,7 +315,7 @@ func describeDifference(own rota.SourceInput, older bool) string {
 	case own.File == "":
 		return "this block was added, changed or removed on this node, but only the leader's counts: copy the configuration file to the other nodes"
 	case older:
-		return own.Path + " on this node is older than the targets in force, so it is not used: copy the newer file to this node, or run `rota reload --force` here"
+		return own.Path + " on this node is older than the targets in force, so it is not used: copy the newer file to this node, or change the targets in this file"
 	}
 	return own.Path + " was changed on this node, but only the leader's file counts: copy it to the other nodes"
 }

@@ -9,29 +9,33 @@ import (
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-// An edit on a follower may bring back the version that the leader has always had, as when a person undoes an edit.
-// By its own notes, the leader would take that version for an older one. So the nodes tell each other of their edits,
-// and a version is as new as its latest edit on any node. These reports are no events, because an edit that the leader
-// lacks must leave the version in force alone.
+// An edit on a follower may bring back the block that the leader has always had, as when a person undoes an edit.
+// By its own notes, the leader would take that block for an older one. So the nodes tell each other of their edits,
+// and a block is as new as its latest edit on any node. These reports are no events, because an edit that the leader
+// lacks must leave the block in force alone.
+//
+// Files with targets are not reported. Programs write them often, and a version that reached a follower late would
+// look like an edit, and bring back endpoints that a newer version has removed.
 
 // maxPendingEdits keeps the health of a node small. Further edits are reported when the first ones are in force.
 const maxPendingEdits = 8
 
-// PendingEdits returns this node's blocks and files that were edited after the version in force came into force.
+// PendingEdits returns this node's blocks that were edited after the block in force came into force.
 func (ds *Sources) PendingEdits() (edits []rota.SourceInput) {
+	if ds.o.Current().File.Standing != configfile.InForce {
+		return nil
+	}
 	st := ds.o.Raft.State()
-	fileCounts := ds.o.Current().File.Standing == configfile.InForce
 	for _, x := range ds.differingVersions(st) {
-		counts := fileCounts || x.File != ""
-		if counts && !st.SourceInputs().HasNewer(x) && len(edits) < maxPendingEdits {
-			x.Path = ""
+		isEditedBlock := x.File == "" && !st.SourceInputs().HasNewer(x)
+		if isEditedBlock && len(edits) < maxPendingEdits {
 			edits = append(edits, x)
 		}
 	}
 	return edits
 }
 
-// withOtherEdits gives each version the index of its latest edit on any node. It changes own, and returns it.
+// withOtherEdits gives each block the index of its latest edit on any node. It changes own, and returns it.
 func (ds *Sources) withOtherEdits(own []rota.SourceInput) []rota.SourceInput {
 	if !ds.o.Clustered {
 		return own
@@ -46,7 +50,7 @@ func (ds *Sources) withOtherEdits(own []rota.SourceInput) []rota.SourceInput {
 	return own
 }
 
-// renewedElsewhere returns the versions of this node that count only because of an edit on another node.
+// renewedElsewhere returns the blocks of this node that count only because of an edit on another node.
 func (ds *Sources) renewedElsewhere() []rota.SourceInput {
 	st := ds.o.Raft.State()
 	isOlder := st.SourceInputs().HasNewer

@@ -42,18 +42,19 @@ func (ds *Sources) NotInForce(cfg *config.Config) (names []string) {
 			names = append(names, nameOf(x))
 		}
 	}
-	for _, x := range ds.differingVersions(st) {
-		if x.File != "" && st.SourceInputs().HasNewer(x) {
-			names = append(names, nameOf(x))
-		}
-	}
-	return names
+	return append(names, ds.OlderTargetFiles()...)
 }
 
-// nameOf returns what people call a block or a file with targets.
-func nameOf(x rota.SourceInput) string {
-	if x.File != "" {
-		return x.Path
+// OlderTargetFiles returns the paths of this node's files with targets that are older than the targets in force.
+func (ds *Sources) OlderTargetFiles() (paths []string) {
+	st := ds.o.Raft.State()
+	for _, x := range ds.differingVersions(st) {
+		if x.File != "" && st.SourceInputs().HasNewer(x) {
+			paths = append(paths, x.Path)
+		}
 	}
-	return fmt.Sprintf("discover %q", x.Source)
+	return paths
 }
+
+// nameOf returns what people call a block.
+func nameOf(block rota.SourceInput) string { return fmt.Sprintf("discover %q", block.Source) }

@@ -80,7 +80,7 @@ func (ds *Sources) targetReader(ctx context.Context, from *rota.FileSource) func
 	if !from.SRV {
 		return func() targetReading {
 			files, sources, missing := config.ReadTargets(from.Paths, config.Options{})
-			return targetReading{files, ds.withOtherEdits(ds.noteFiles(from, files)), missing, func() { awaitFiles(ctx, sources) }}
+			return targetReading{files, ds.noteFiles(from, files), missing, func() { awaitFiles(ctx, sources) }}
 		}
 	}
 	records := discover.NewSRVReader(from, ds.hostNames.Lookup)
