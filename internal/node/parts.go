@@ -221,7 +221,6 @@ func (own *ownLog) makeParts() {
 		log: log, raft: raft, current: current, members: own.members, clustered: clustered, storage: own.storage, freeze: n.freeze, clock: n.clock,
 		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft), pairing: own.pairing,
 		jitter: n.environment.Jitter, lookup: n.environment.Lookup,
-		servedSerials: func(publisher string, zone rota.Name) []uint32 { return n.dnsWatch.HighestSerials(publisher, zone) },
 	}
 	own.requests = apiservices.New(apiservices.Options{
 		Raft: raft, Network: own.net, Timeout: orderTimeout, Frozen: n.freeze.current, Order: own.order,

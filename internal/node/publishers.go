@@ -53,7 +53,6 @@ type publishing struct {
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
 	lookup           discover.Lookup
-	servedSerials    func(publisher string, zone rota.Name) []uint32
 	previousNames    []string // under which the node published before
 
 	confirmations confirmations // verdicts that were confirmed in this term
@@ -103,9 +102,8 @@ func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 				done, err := pb.raft.AppendLocal(ctx, hold)
 				return done.Index, err
 			},
-			ServedSerials: func(zone rota.Name) []uint32 { return pb.servedSerials(p.Name, zone) },
-			Recent:        func(zone rota.Name) []publish.PastWrite { return pb.recentChanges(p.Name, zone) },
-			Confirm:       pb.confirmLeader, CountLongStops: pb.countLongStops, Now: pb.raft.Now, Frozen: pb.whyFrozen, Pair: pb.pairing.optionsOf(p),
+			Recent:  func(zone rota.Name) []publish.PastWrite { return pb.recentChanges(p.Name, zone) },
+			Confirm: pb.confirmLeader, CountLongStops: pb.countLongStops, Now: pb.raft.Now, Frozen: pb.whyFrozen, Pair: pb.pairing.optionsOf(p),
 			Log: pb.log.With("component", "publish"), Jitter: pb.jitter,
 		}))
 	}

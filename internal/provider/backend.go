@@ -160,9 +160,6 @@ type Batch struct {
 	// MayDiffer reports whether an RRset only has to exist, and need not have the data of its Old. A backend may ignore it.
 	// Nil: every RRset must have that data.
 	MayDiffer func(rota.Key) bool `json:"-"`
-	// ServedSerials has the highest serial that each name server of the zone has shown so far. A backend that sets the
-	// serial itself continues above them.
-	ServedSerials []uint32 `json:"-"`
 	// Interruption is set if the changes can wait for a failover.
 	Interruption *Interruption `json:"-"`
 }

@@ -89,8 +89,6 @@ type Options struct {
 	ProxiesNew func(nameIsProxied bool) bool
 	// LookUp returns the addresses of a host name among the endpoints of a NewName. Nil: it has none.
 	LookUp func(context.Context, rota.Name) []string
-	// ServedSerials returns the provider.Batch.ServedSerials of a zone, without waiting for a name server. May be nil.
-	ServedSerials func(zone rota.Name) []uint32
 	// NodeName is the name of this node, for advice. Empty: commands reach no other node.
 	NodeName string
 	// DryRun means that the publisher only reads, and shows what it would write.
@@ -146,9 +144,6 @@ func New(o Options) *Publisher {
 	}
 	if o.Recent == nil {
 		o.Recent = func(rota.Name) []PastWrite { return nil }
-	}
-	if o.ServedSerials == nil {
-		o.ServedSerials = func(rota.Name) []uint32 { return nil }
 	}
 	if o.Frozen == nil {
 		o.Frozen = func() string { return "" }

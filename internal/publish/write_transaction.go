@@ -63,7 +63,6 @@ func (z *zone) send(ctx context.Context, b provider.Batch) (int, error) {
 		}
 		z.longStops = n
 	}
-	b.ServedSerials = z.o.ServedSerials(z.name)
 	n, err := z.o.Backend.Write(ctx, b)
 	if err == nil {
 		z.o.Access.noteWrite(z.name)

@@ -527,24 +527,5 @@ func (s *serverState) hasNoAnswer() bool {
 	return s.replies[UDP].hasNoZone() && s.replies[TCP].hasNoZone()
 }
 
-// HighestSerials returns the highest serial that each name server of a zone has shown so far. It sends no query.
-func (w *Witness) HighestSerials(publisher string, name rota.Name) (serials []uint32) {
-	w.mu.Lock()
-	z := w.zones[id{publisher, name}]
-	w.mu.Unlock()
-	if z == nil {
-		return nil
-	}
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	for _, s := range z.servers {
-		if s.hasHighest {
-			serials = append(serials, s.highestSerial)
-		}
-	}
-	slices.Sort(serials)
-	return serials
-}
-
 // newerSerial compares serial numbers (RFC 1982 §3.2).
 func newerSerial(a, b uint32) bool { return a != b && a-b < 1<<31 }

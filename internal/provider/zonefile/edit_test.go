@@ -27,19 +27,18 @@ func deploy(t *testing.T, path, content string) {
 }
 
 // failOver lets a new process move www from 192.0.2.1 to 192.0.2.2, and returns the file.
-func failOver(t *testing.T, path string, served ...uint32) string {
+func failOver(t *testing.T, path string) string {
 	t.Helper()
 	z, err := New(Options{Path: path, Zone: "example.test."})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return failOverWith(t, z, served...)
+	return failOverWith(t, z)
 }
 
-func failOverWith(t *testing.T, z *Backend, served ...uint32) string {
+func failOverWith(t *testing.T, z *Backend) string {
 	t.Helper()
 	b := providertest.FirstBatch(providertest.AddressChange("www.example.test.", 45, []string{"192.0.2.1"}, []string{"192.0.2.2"}))
-	b.ServedSerials = served
 	if _, err := z.Write(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
@@ -113,16 +112,13 @@ func TestSerialNeverGoesBack(t *testing.T) {
 	for _, c := range []struct {
 		name            string
 		first, deployed string // rota writes the file with the first serial, and then that with the deployed one
-		served          []uint32
-		restarts, wipes bool // wipes: the deployment removes all other files of the directory
+		restarts, wipes bool   // wipes: the deployment removes all other files of the directory
 		want            string
 	}{
 		{name: "a lower serial", first: "50", deployed: "7", want: "52"},
 		{name: "a higher serial", first: "50", deployed: "90", want: "91"},
 		{name: "after a restart", first: "50", deployed: "7", restarts: true, want: "52"},
 		{name: "in a new directory", first: "50", deployed: "7", wipes: true, want: "52"},
-		{name: "only the servers know", first: "50", deployed: "7", restarts: true, wipes: true, served: []uint32{3, 51}, want: "52"},
-		{name: "a server is behind", first: "50", deployed: "90", served: []uint32{3}, want: "91"},
 		{name: "the serial has wrapped", first: "4294967295", deployed: "4294967290", restarts: true, want: "1"},
 		{name: "a deployment wraps it", first: "4294967290", deployed: "7", restarts: true, want: "8"},
 	} {
@@ -143,9 +139,9 @@ func TestSerialNeverGoesBack(t *testing.T) {
 			deploy(t, o.Path, withSerial(c.deployed))
 			var after string
 			if c.restarts {
-				after = failOver(t, o.Path, c.served...)
+				after = failOver(t, o.Path)
 			} else {
-				after = failOverWith(t, z, c.served...)
+				after = failOverWith(t, z)
 			}
 			if words := strings.Fields(after); words[slices.Index(words, "h")+1] != c.want {
 				t.Errorf("want the serial %s:\n%s", c.want, after)

@@ -13,11 +13,12 @@ import (
 // A secondary transfers a zone only if its serial grows. A deployment may replace the zone file with a version whose
 // serial is lower than the serial that rota has written since. rota therefore keeps its last serial in a second file.
 
-// serialAfter returns the serial for the next write. It follows the serial in the zone file, the last serial that rota
-// has written, and the serials of the name servers. The caller holds the lock.
-func (z *Backend) serialAfter(inFile uint32, served []uint32, now time.Time) uint32 {
+// serialAfter returns the serial for the next write. It follows the serial in the zone file, and the last serial that
+// rota has written. The serials of the name servers do not count: a signer counts in its own way, and if rota adopted
+// that serial, the user's next edit would lower the serial and never be transferred. The caller holds the lock.
+func (z *Backend) serialAfter(inFile uint32, now time.Time) uint32 {
 	highest := inFile
-	for _, other := range append(z.writtenSerials(), served...) {
+	for _, other := range z.writtenSerials() {
 		if isNewer(other, highest) {
 			highest = other
 		}

@@ -339,7 +339,7 @@ func (d *driver) Commit(ctx context.Context, b provider.Batch, _ []rest.Record) 
 		if err := rest.CheckUnchanged(b, held); err != nil {
 			return err
 		}
-		serial := f.serialAfter(parsed.serial, b.ServedSerials, time.Now())
+		serial := f.serialAfter(parsed.serial, time.Now())
 		next, err := parsed.edit(b, serial)
 		if err != nil {
 			return err
