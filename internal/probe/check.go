@@ -18,7 +18,9 @@ type checkPlan struct {
 	configured *rota.Check
 	place      uint32 // in the scheduler's targetList.plans
 
-	lastPageAnswer coarseOffset // at any address, see answersElsewhere; 0: never. Only the scheduler uses it.
+	// Only the scheduler uses these times, in answersElsewhere. They count for all addresses, and 0 means never.
+	lastPageAnswer coarseOffset
+	lastFailure    coarseOffset // other than a silent page
 
 	invalid error // why the check can never run; nil: it can
 

@@ -27,7 +27,7 @@ const (
 	// probes keep the regular interval, so a page may be slow for two intervals, for example during a nightly job.
 	uncountedSilences = 2
 	// answerElsewhereFor is for how many intervals an answer of the page at one address shows that the page hangs at
-	// another address. A working target asks its page in every second interval.
+	// another address, if some address has failed since. A working target asks its page in every second interval.
 	answerElsewhereFor = 3
 	// probesWithoutPage is how many probes ask only port 80 after a possible rate limit or firewall at port 443.
 	probesWithoutPage = 6
@@ -152,20 +152,26 @@ func (s *scheduler) pageJobFor(e *entry) pageJob {
 
 // answersElsewhere tells a hung application from a slow database that all servers share. It reports whether the silent
 // page of e has answered since its first silence, which must have been at another address. A slow answer counts too,
-// because a standby that gets all the load would otherwise send its clients back to the hung server.
+// because a standby that gets all the load would otherwise send its clients back to the hung server. For the same reason, the
+// answer expires only if an address has failed since, because only then may the clients need the silent server.
 func (s *scheduler) answersElsewhere(e *entry) bool {
-	if e.page.silences == 0 {
+	answered := e.plan.lastPageAnswer
+	if e.page.silences == 0 || answered < s.firstSilences[e.id()] {
 		return false
 	}
-	oldest := coarse(s.now() - answerElsewhereFor*int64(e.plan.check.Interval))
-	return e.plan.lastPageAnswer >= max(s.firstSilences[e.id()], oldest)
+	isRecent := answered >= coarse(s.now()-answerElsewhereFor*int64(e.plan.check.Interval))
+	return isRecent || e.plan.lastFailure < answered
 }
 
 // notePageTimes keeps the times that answersElsewhere needs. e.page already includes the probe.
 func (s *scheduler) notePageTimes(e *entry, t *Trace) {
 	began := coarse(int64(t.Started.Sub(s.base)))
-	if t.page == pageQuick || t.page == pageSlow {
+	passesWithoutPage := t.page == pageNotAsked && t.Observation.Status == rota.Up && !t.redirectsToPage
+	switch {
+	case t.page == pageQuick || t.page == pageSlow || passesWithoutPage:
 		e.plan.lastPageAnswer = max(e.plan.lastPageAnswer, began)
+	case t.Observation.Status == rota.Down && t.page != pageSilent:
+		e.plan.lastFailure = max(e.plan.lastFailure, began)
 	}
 	switch {
 	case e.page.silences == 0:

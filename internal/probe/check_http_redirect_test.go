@@ -256,10 +256,16 @@ func TestSilentPageIsComparedWithOtherServers(t *testing.T) {
 		"all servers are slow":  {"www", []phase{{"200/4s", "200/4s", aWhile, "up up"}}, true},
 		"another name is quick": {"shop", []phase{{"silent", "200", aWhile, "up up"}}, true},
 		"a slow standby replaces a dead server": {"www", []phase{
-			{"200", "200/4s", aWhile, "up down"}, {"200/4s", "200/4s", aWhile, "up up"}, {"502", "200/4s", aWhile, "down up"},
+			{"200", "200/4s", aWhile, "up down"}, {"200/4s", "200/4s", aWhile, "up down"}, {"502", "200/4s", aWhile, "down up"},
 		}, false},
 		"the load slows the standby down": {"www", []phase{
 			{"silent", "200", aWhile, "down up"}, {"silent", "200/2s", aWhile, "down up"},
+		}, false},
+		"the standby refuses a request": {"www", []phase{
+			{"silent", "200", aWhile, "down up"}, {"silent", "429", aWhile, "down up"},
+		}, false},
+		"the load silences the standby, and then it dies": {"www", []phase{
+			{"silent", "200", aWhile, "down up"}, {"silent", "200/7s", aWhile, "down up"}, {"silent", "502", aWhile, "up down"},
 		}, false},
 		"only one server recovers": {"www", []phase{
 			{"silent", "silent", aWhile, "up up"}, {"silent", "200", aWhile, "down up"},
@@ -303,6 +309,30 @@ func TestSilentPageIsComparedWithOtherServers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An outage page often has no certificate, and so answers on port 80.
+func TestStandbyWithoutRedirectShowsAHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, page := newRedirectingProxies(t), "200"
+		w.reply = func(r *http.Request) string {
+			server := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+			if netip.MustParseAddrPort(server.String()).Addr() == standbyProxy {
+				return "200"
+			}
+			return redirectTo(func(*http.Request) string { return page })(r)
+		}
+		main := rota.NewTarget(mainProxy, plainCheck("www"))
+		p := New(Options{Network: w})
+		p.Set([]rota.Target{main, rota.NewTarget(standbyProxy, plainCheck("www"))})
+		runProber(t, p)
+		time.Sleep(time.Minute)
+		w.change(func() { page = "silent" })
+		time.Sleep(time.Minute)
+		if o := p.Report().Opinion(main.ID); o.Status != rota.Down {
+			t.Errorf("the vote on the hung server is %+v", o)
+		}
+	})
 }
 
 // The other server was quick just before the database became slow, which says nothing about the present.
