@@ -223,7 +223,8 @@ func (n *Node) probes(id rota.TargetID) (status.TargetProbes, bool) {
 		return status.TargetProbes{}, false
 	}
 	out := status.TargetProbes{Streak: last.Streak, Recent: make([]status.Probe, 0, len(last.Traces))}
-	out.Unexamined = n.prober.Evidence(id).Unexamined
+	evidence := n.prober.Evidence(id)
+	out.Unexamined, out.IsRedirected = evidence.Unexamined, evidence.Redirect != "" || evidence.SawHTTPS
 	for _, t := range last.Traces {
 		out.Recent = append(out.Recent, build.APIProbe(t))
 	}

@@ -49,6 +49,9 @@ type TargetProbes struct {
 	Recent []Probe     `json:"recent" nullable:"false" doc:"Newest last: some that were up and, kept longer, some that were not. With thousands of targets the newest ones or all may be missing."`
 
 	Unexamined string `json:"unexamined,omitempty" doc:"The part of the check that the last successful probe could not apply, and what helps."`
+
+	// IsRedirected says that the last successful probes have met a redirect. It is not part of the API.
+	IsRedirected bool `json:"-"`
 }
 
 // Probe is the result of one probe. Text from the network is escaped, and secrets are masked.

@@ -30,6 +30,7 @@ type EndpointView struct {
 	Took      time.Duration     `json:"last_took_ns,omitempty" doc:"Duration of this node's last probe."`
 	Probed    bool              `json:"probed,omitempty" doc:"The nodes probe some required check. Absent: it has no such check, or only agents probe."`
 	Passed    time.Time         `json:"last_passed,omitzero" doc:"When this node's last probes of it began, if all were up; of several checks the one asked longest ago."`
+	Confirms  bool              `json:"probes_confirm,omitempty" doc:"last_passed soon shows whether it works after a restart. Absent: this node lacks results, an interval is longer than 30 s, or a probe may see only a redirect."`
 	InAnswer  bool              `json:"in_answer" doc:"Whether it may be answered now."`
 	InDNS     InDNS             `json:"in_dns" enum:"yes,no,unknown" doc:"Whether clients get it. yes: some DNS has it; no: every DNS lacks it; unknown: this node has not read some DNS, or another node is frozen."`
 	Omitted   bool              `json:"omitted,omitempty" doc:"It is in the answer, but no DNS gets it, because of the max_records of the publishers."`
@@ -176,7 +177,7 @@ func (v *View) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 		out.Failures, out.Successes = p.Streak.Failures, p.Streak.Successes
 		out.Last, out.Class, out.Took = p.Streak.Last.Status, p.Streak.Last.Class, p.Streak.Last.Took
 	}
-	out.Probed = v.nodesProbe(e)
+	out.Probed, out.Confirms = v.nodesProbe(e), v.probesConfirm(e)
 	out.Passed, out.Unstable = v.passed(e, isRequired), out.Verdict == rota.Up && v.failedProbes(e) > 0
 }
 
@@ -215,6 +216,24 @@ func (v *View) nodesProbe(e *rota.Endpoint) bool {
 	isNode := func(x rota.Vantage) bool { return !x.Agent }
 	return slices.ContainsFunc(v.State.Health().BestChecks(e), rota.Use.IsRequiredProbe) &&
 		slices.ContainsFunc(v.State.SpecWithoutServices().Vantages, isNode)
+}
+
+// longestConfirming is the longest interval for which a deploy waits, instead of asking for a probe.
+const longestConfirming = 30 * time.Second
+
+// probesConfirm is EndpointView.Confirms.
+func (v *View) probesConfirm(e *rota.Endpoint) bool {
+	checks := v.State.Health().BestChecks(e)
+	cannotConfirm := func(u rota.Use) bool {
+		if !u.IsRequiredProbe() {
+			return false
+		}
+		p, ok := v.probes(e.Target(u).ID)
+		hasResult := ok && p.Streak.Last.Status != rota.Unknown
+		mayAskOnlyProxy := u.Check.Kind == rota.KindHTTP && p.IsRedirected
+		return !hasResult || mayAskOnlyProxy || u.Check.Interval > longestConfirming
+	}
+	return slices.ContainsFunc(checks, rota.Use.IsRequiredProbe) && !slices.ContainsFunc(checks, cannotConfirm)
 }
 
 // passed returns when this node's last probes of the wanted checks began if all were up, else the zero time.

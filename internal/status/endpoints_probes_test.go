@@ -39,3 +39,35 @@ func TestEndpointSaysWhetherThisNodeProbesIt(t *testing.T) {
 		}
 	}
 }
+
+func TestEndpointSaysWhetherRegularProbesConfirmARestart(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind         rota.Kind
+		interval     time.Duration
+		outcome      rota.Status
+		isRedirected bool
+		want         bool
+	}{
+		"an ordinary check":     {rota.KindHTTP, 10 * time.Second, rota.Up, false, true},
+		"a failed probe":        {rota.KindHTTP, 30 * time.Second, rota.Down, false, true},
+		"no result":             {rota.KindHTTP, 10 * time.Second, rota.Unknown, false, false},
+		"a long interval":       {rota.KindHTTP, time.Minute, rota.Up, false, false},
+		"a redirect on port 80": {rota.KindHTTP, 10 * time.Second, rota.Up, true, false},
+		"a redirect over https": {rota.KindHTTPS, 10 * time.Second, rota.Up, true, true},
+	} {
+		x := statustest.NewCluster(t)
+		check := rota.Check{Name: "web", Kind: c.kind, Port: 80, Timing: rota.DefaultTiming()}
+		check.Interval = c.interval
+		added := statustest.Service("new.example.org", "192.0.2.77")
+		added.Endpoints[0].Checks = []rota.Use{{Check: &check}}
+		x.Edit(time.Minute, func(_ *rota.Service, all *rota.Spec) { all.Services = append(all.Services, added) })
+		x.Sources.Probes = func(rota.TargetID) (p status.TargetProbes, ok bool) {
+			p.Streak.Last.Status, p.IsRedirected = c.outcome, c.isRedirected
+			return p, true
+		}
+		service := x.State().Service(added.Name)
+		if e := x.Sources.View().Endpoints(service, func(*rota.Endpoint) bool { return true })[0]; e.Confirms != c.want {
+			t.Errorf("%s: got %v", name, e.Confirms)
+		}
+	}
+}

@@ -55,7 +55,7 @@ func PassedSince(passed, since time.Time) Step {
 	case passed.IsZero():
 		return Waiting("not up yet: the last probe failed")
 	case passed.Before(since):
-		return Waiting("waiting for the next probe")
+		return Waiting("waiting for a new probe")
 	}
 	return Reached("it has passed a new probe")
 }

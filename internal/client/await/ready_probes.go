@@ -36,12 +36,14 @@ func PassingQuery(e status.EndpointView) url.Values {
 	return url.Values{"name": {e.Service}, "endpoint": {e.AnsweredAs()}, "goal": {"passing"}}
 }
 
-// Probes confirms the verdict up by probes on request, because a verdict may be older than the restart of a server.
-// Regular probes would not do: they may be minutes apart, and behind a redirect they ask only one of the two ports.
+// Probes confirms the verdict up by a new probe, because a verdict may be older than the restart of a server. It waits
+// for the regular probes where they suffice, because further requests can exceed a rate limit that those probes respect.
+// It asks for a probe if they are minutes apart, or if they ask only one of the two ports behind a redirect.
 type Probes struct {
 	Client *client.Client
 
-	began   time.Time // the first request
+	began   time.Time // the first call of Ask
+	since   time.Time // the same, by the clock of the node
 	replies map[rota.EndpointID]probeReply
 }
 
@@ -56,17 +58,21 @@ func (p *Probes) Step(e status.EndpointView) progress.Step {
 	if e.Verdict != rota.Up || !progress.IsProbed(e) {
 		return progress.Step{Done: true, Text: "there is nothing to confirm", NotTried: "this node has not probed it"}
 	}
-	if reply, isKnown := p.replies[EndpointID(e)]; isKnown {
+	if reply, isKnown := p.replies[EndpointID(e)]; isKnown && (reply.step.Done || !e.Confirms) {
 		return reply.step
+	}
+	if e.Confirms && !p.since.IsZero() {
+		return progress.PassedSince(e.Passed, p.since)
 	}
 	return progress.Waiting("waiting for a new probe")
 }
 
-// Ask has the node probe the endpoints that are not confirmed, one after the other. List the endpoints again before
+// Ask has the node probe the endpoints that need a request, one after the other. List the endpoints again before
 // calling Step, because the node leaves out a check that has gone down meanwhile.
 func (p *Probes) Ask(ctx context.Context, endpoints []status.EndpointView) error {
 	if p.replies == nil {
-		p.began, p.replies = time.Now(), map[rota.EndpointID]probeReply{}
+		p.began, p.since = time.Now(), p.Client.AfterLastReply()
+		p.replies = map[rota.EndpointID]probeReply{}
 	}
 	for _, e := range endpoints {
 		if e.Verdict != rota.Up {
@@ -74,7 +80,8 @@ func (p *Probes) Ask(ctx context.Context, endpoints []status.EndpointView) error
 		}
 	}
 	due := immutable.Filter(endpoints, func(e status.EndpointView) bool {
-		return !p.Step(e).Done && time.Since(p.replies[EndpointID(e)].at) >= repeatAfter
+		needsRequest := !e.Confirms && !p.Step(e).Done
+		return needsRequest && time.Since(p.replies[EndpointID(e)].at) >= repeatAfter
 	})
 	for i, e := range due {
 		if i > 0 {

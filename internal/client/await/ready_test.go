@@ -53,7 +53,7 @@ func TestReadyStepOfAReplica(t *testing.T) {
 		"it is back":           {true, works, true, "READY"},
 		"no such check":        {true, status.ObservedView{}, true, "no check with `role: observe`"},
 		"only agents probe it": {true, status.ObservedView{Checks: 1}, true, "READY"},
-		"an old verdict":       {true, old, false, "waiting for the next probe"},
+		"an old verdict":       {true, old, false, "waiting for a new probe"},
 		"it has just stopped":  {true, status.ObservedView{Checks: 1, Probed: true}, false, "the last probe failed"},
 		"it is dead":           {true, status.ObservedView{Checks: 1, Failing: []string{"runs"}}, false, "does not pass runs"},
 		"there is no primary":  {false, works, false, "not up yet"},

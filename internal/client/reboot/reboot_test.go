@@ -149,6 +149,35 @@ func TestReturnAsksForProbes(t *testing.T) {
 	}
 }
 
+// Further requests could exceed a rate limit that the regular probes respect.
+func TestReturnWaitsForRegularProbesThatSuffice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const starts = 8 * time.Second
+		began := time.Now()
+		server, log := serverWithNode(t, func(w http.ResponseWriter, r *http.Request) {
+			passed := began.Add(-time.Second)
+			if time.Since(began) >= starts {
+				passed = began.Add(starts)
+			}
+			switch {
+			case r.URL.Query().Get("goal") == "passing":
+				t.Error("the command has asked for a probe")
+				fmt.Fprint(w, `{"done": true}`)
+			case r.URL.Path == "/api/v1/endpoints":
+				const endpoints = `{"items": [{"service": "www.example.org", "endpoint": "192.0.2.10", "verdict": "up",
+					"probed": true, "probes_confirm": true, "last_passed": %q}]}`
+				fmt.Fprintf(w, endpoints, passed.Format(time.RFC3339))
+			default:
+				fmt.Fprintf(w, `{"items": [%s]}`, drainOfIPv4)
+			}
+		})
+		err := server.Return(t.Context())
+		if took := time.Since(began); err != nil || took < starts || took > starts+2*time.Second {
+			t.Errorf("got %v after %v\n%s", err, took, log)
+		}
+	})
+}
+
 func TestReturnWithoutProbeClaimsNoCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, log := serverWithReplies(t, map[string]string{
