@@ -171,6 +171,46 @@ func TestSiteIsTheCauseOnlyOnceItHasFailed(t *testing.T) {
 	statustest.Mentions(t, n.incidentsOf(hosts[1].names[0])[0].Text(), "Site ams failed", "Duration: 65s, not over")
 }
 
+// One surviving server must not turn a large failure into many small problems.
+func TestMostServersOfASiteAreOneProblem(t *testing.T) {
+	n := newNight(t)
+	hosts := n.withSites(rota.Policy{}, map[string][]int{"ams": {2, 2, 2, 2, 2, 2, 2, 2}})
+	n.setHosts(0, true, hosts[:5]...)
+	statustest.Mentions(t, n.List(), "10.0.0.1 in 2 services", "10.0.0.5 in 2 services", "!site ams")
+
+	n.setHosts(time.Second, true, hosts[5])
+	statustest.Mentions(t, n.List(), "In site ams, 6 ", "!10.0.0.1 in 2 services", "!Outage of")
+	n.want(1, "!Site ams failed")
+}
+
+func TestOwnTimeLineKeepsTheReason(t *testing.T) {
+	n := newNight(t)
+	hosts := n.withSites(rota.Policy{}, map[string][]int{"ams": {1, 1, 1}})
+	n.fail(0, standby)
+	n.setHosts(0, true, hosts[0], hosts[1])
+	n.wait(time.Minute)
+	n.repair(0, standby)
+	n.setHosts(time.Minute, false, hosts[0])
+	n.wait(3 * time.Minute)
+	statustest.Mentions(t, n.incidentsOf(hosts[0].names[0])[0].Text(), "Duration: 2m\n", "because", "!may get a failing address")
+}
+
+func TestFailureOfAServerThatAnswersNamesItsService(t *testing.T) {
+	for isUnreachable, want := range map[bool]string{true: "10.0.0.1 is down", false: "10.0.0.1 is down for "} {
+		n := newNight(t)
+		host := n.withSites(rota.Policy{}, map[string][]int{"ams": {1, 1}})[0]
+		down := statustest.Verdict(host.address, rota.Down, "")
+		down.Since, down.Unreachable = n.now(), isUnreachable
+		n.Must(t, state.Event{At: n.now(), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{down}})
+		if !isUnreachable {
+			want += host.names[0].Short()
+		}
+		if got := n.Sources.View().Findings()[0].Failure().Clause; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestNameIsNotShownTheServersOfOthers(t *testing.T) {
 	n := newNight(t)
 	hosts := n.withSites(rota.Policy{}, map[string][]int{"ams": {1, 1, 1}})

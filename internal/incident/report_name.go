@@ -60,6 +60,7 @@ func (e *entry) entryOfRow(r row) *entry {
 	own := e.privateEntry(r)
 	p, whole := own.last(), e.last()
 	p.Failover.Answers = whole.Failover.Answers
+	p.Harm.Text = cmp.Or(whole.Harm.Text, p.Harm.Text) // This text has the reason, and names its service.
 	until := p.Ended
 	if endedTogether := !p.Ended.IsZero() && whole.Ended.Sub(p.Ended).Abs() < settling; endedTogether {
 		p.EndText = whole.EndText

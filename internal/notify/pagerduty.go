@@ -202,8 +202,12 @@ func incidentPayload(m Message, members []int, alerts []alert) *pagerPayload {
 	summary := details["summary"] // the title that all other receivers get
 	if len(members) > 1 {
 		details["affected"] = humanize.Names(names, maxNames)
-		hasOtherTitle := func(i int) bool { return alerts[i].Annotations["summary"] != details["summary"] }
-		if slices.ContainsFunc(members, hasOtherTitle) {
+		// Two hosts can both have the title "2 services failed over", which then counts only half of the services.
+		isOtherProblem := func(i int) bool {
+			other := alerts[i].Annotations
+			return other["summary"] != details["summary"] || other["command"] != details["command"]
+		}
+		if slices.ContainsFunc(members, isOtherProblem) {
 			summary = phrase(o.Name, o.Kind) + andMore(len(members)-1, "other problem") + " with the same cause"
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -183,6 +184,22 @@ func TestPagerDuty(t *testing.T) {
 	}
 	if want := "trigger a, trigger b, trigger c, trigger d, resolve a, trigger a, resolve b, resolve c, resolve d"; strings.Join(got, ", ") != want {
 		t.Errorf("got %q, want %s", got, want)
+	}
+}
+
+// Two hosts of one site share an incident, and the title of either host would count only half of the services.
+func TestPagerDutyCountsProblemsWithEqualTitles(t *testing.T) {
+	const title = "2 services failed over to the standby"
+	for second, want := range map[string]string{"192.0.2.1": title, "192.0.2.2": "and 3 other problems with the same cause"} {
+		var m Message
+		var alerts []alert
+		for i, host := range []string{"192.0.2.1", "192.0.2.1", second, second} {
+			m.Open = append(m.Open, Open{Name: fmt.Sprint("www", i), Kind: problem.KindDegraded})
+			alerts = append(alerts, alert{Annotations: map[string]string{"summary": title, "command": "rota status " + host}})
+		}
+		if got := incidentPayload(m, []int{0, 1, 2, 3}, alerts).Summary; !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
 

@@ -411,6 +411,9 @@ func (in *situation) failureOf(f *Finding) Failure {
 		return Failure{}
 	}
 	clause := serversAre(serverTexts(first.failing), "down")
+	if !in.reachesNoFailing(first) { // The servers answer, so their other services may work.
+		clause += " for " + g.subject()
+	}
 	var p problem.Problem
 	if n := len(g.distinct((*serviceTrouble).failingAddresses)); n > len(first.failing) {
 		p.AddText(areCount(n) + " down.")

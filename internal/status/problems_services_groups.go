@@ -19,7 +19,7 @@ import (
 // troubleGroup is the services that have the same trouble for the same cause.
 type troubleGroup struct {
 	kind     problem.Kind
-	lostSite bool // the cause is that sites have failed as a whole
+	lostSite bool // the cause is that sites have failed, or most of their servers
 	since    time.Time
 	services []serviceTrouble // at least one
 }
@@ -96,10 +96,11 @@ func (g *troubleGroup) hasLeftSites() bool {
 	return slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.hasLeftSites(g.kind) })
 }
 
-// sitesHaveFailed reports whether whole sites are the cause of a trouble. A service can also lose its only host in a site
+// sitesHaveFailed reports whether sites are the cause of a trouble. A service can also lose its only host in a site
 // whose other hosts work, and then the host is the cause.
 func (in *situation) sitesHaveFailed(t *serviceTrouble, kind problem.Kind) bool {
-	return t.hasLeftSites(kind) && !slices.ContainsFunc(selection.LostSitesOf(t.Service, t.sel), in.siteMayWork)
+	mostlyWorks := func(site string) bool { return !in.isMostlyDown(site) }
+	return t.hasLeftSites(kind) && !slices.ContainsFunc(selection.LostSitesOf(t.Service, t.sel), mostlyWorks)
 }
 
 // onlySitesLost reports whether all failing endpoints are down with their sites.
@@ -235,7 +236,11 @@ func (in *situation) writeGroup(p *problem.Problem, g *troubleGroup) {
 		p.AddCause(fmt.Sprintf("This node cannot reach %s, but the other node can.", p.Subject))
 		addSights(p, in.view.sights(first.Name, first.failing))
 	case g.lostSite:
-		p.AddCause(fmt.Sprintf("Outage of %s: %s down, and %s.", p.Subject,
+		form := "Outage of %s: %s down, and %s."
+		if slices.ContainsFunc(selection.LostSitesOf(first.Service, first.sel), in.siteMayWork) {
+			form = "In %s, %s down, and %s."
+		}
+		p.AddCause(fmt.Sprintf(form, p.Subject,
 			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), in.othersText(g))))
 		p.AddText(in.oldAnswerSentence(g.services...) + in.pendingFailbackText(g.services))
 		addSights(p, in.view.sights(first.Name, first.failing))

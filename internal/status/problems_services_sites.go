@@ -1,6 +1,8 @@
 package status
 
 import (
+	"iter"
+	"net/netip"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -45,21 +47,73 @@ func (in *situation) isAllDown(site string) bool {
 func (in *situation) siteMayWork(site string) bool { return !in.isAllDown(site) }
 
 func (in *situation) searchAllDown(site string) bool {
-	usesSite := func(svc *rota.Service) bool {
-		return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Site == site })
-	}
-	for svc := range in.state.ServiceList().Like(usesSite) {
-		for i := range svc.Endpoints {
-			e := &svc.Endpoints[i]
-			if e.Site != site {
-				continue
-			}
-			if verdict, _, _ := in.state.DecidingVerdict(svc.Name, e); verdict.Status != rota.Down {
-				return false
-			}
+	for _, status := range in.healthAt(site) {
+		if status != rota.Down {
+			return false
 		}
 	}
 	return true
+}
+
+// downPerWorking is how many servers of a site must be down for each server that works, and also at least, before their
+// services are one problem. Two servers of a working site stay two problems, but twelve servers do not become twelve
+// problems because a thirteenth has no check or has not failed yet.
+const downPerWorking = 3
+
+// isMostlyDown reports whether a site has failed, or so many of its servers that people must look at the site. The
+// result is kept, like that of isAllDown.
+func (in *situation) isMostlyDown(site string) bool {
+	mostlyDown, isKnown := in.sitesMostlyDown.Load(site)
+	if !isKnown {
+		mostlyDown = in.isAllDown(site) || in.searchMostlyDown(site)
+		in.sitesMostlyDown.Store(site, mostlyDown)
+	}
+	return mostlyDown.(bool)
+}
+
+// searchMostlyDown counts the servers of a site. A server works if it passes the checks of any service.
+func (in *situation) searchMostlyDown(site string) bool {
+	downAnywhere := map[netip.Addr]bool{}
+	for u := range in.state.UnusualServices() {
+		for _, address := range u.Down {
+			downAnywhere[address] = true
+		}
+	}
+	down, working := map[netip.Addr]bool{}, map[netip.Addr]bool{}
+	outweighs := func(down map[netip.Addr]bool) bool { return len(down) >= downPerWorking*max(len(working), 1) }
+	for address, status := range in.healthAt(site) {
+		switch {
+		case !outweighs(downAnywhere): // This ends the search early in a site that works.
+			return false
+		case status == rota.Up || status == rota.Draining:
+			working[address] = true
+			delete(down, address)
+		case status == rota.Down && !working[address]:
+			down[address] = true
+		}
+	}
+	return outweighs(down)
+}
+
+// healthAt yields the address and the verdict of each endpoint in a site, for all services.
+func (in *situation) healthAt(site string) iter.Seq2[netip.Addr, rota.Status] {
+	usesSite := func(svc *rota.Service) bool {
+		return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Site == site })
+	}
+	return func(yield func(netip.Addr, rota.Status) bool) {
+		for svc := range in.state.ServiceList().Like(usesSite) {
+			for i := range svc.Endpoints {
+				e := &svc.Endpoints[i]
+				if e.Site != site {
+					continue
+				}
+				verdict, _, _ := in.state.DecidingVerdict(svc.Name, e)
+				if !yield(e.Address, verdict.Status) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // reachesNoFailing reports whether the failing endpoints of a service accept no connection.
