@@ -171,15 +171,15 @@ func TestSiteIsTheCauseOnlyOnceItHasFailed(t *testing.T) {
 	statustest.Mentions(t, n.incidentsOf(hosts[1].names[0])[0].Text(), "Site ams failed", "Duration: 65s, not over")
 }
 
-// One surviving server must not turn a large failure into many small problems.
-func TestMostServersOfASiteAreOneProblem(t *testing.T) {
+// Some surviving servers must not turn a large failure into many small problems.
+func TestHalfOfASiteIsOneProblem(t *testing.T) {
 	n := newNight(t)
 	hosts := n.withSites(rota.Policy{}, map[string][]int{"ams": {2, 2, 2, 2, 2, 2, 2, 2}})
-	n.setHosts(0, true, hosts[:5]...)
-	statustest.Mentions(t, n.List(), "10.0.0.1 in 2 services", "10.0.0.5 in 2 services", "!site ams")
+	n.setHosts(0, true, hosts[:3]...)
+	statustest.Mentions(t, n.List(), "10.0.0.1 in 2 services", "10.0.0.3 in 2 services", "!site ams")
 
-	n.setHosts(time.Second, true, hosts[5])
-	statustest.Mentions(t, n.List(), "In site ams, 6 ", "!10.0.0.1 in 2 services", "!Outage of")
+	n.setHosts(time.Second, true, hosts[3])
+	statustest.Mentions(t, n.List(), "In site ams, 4 ", "!10.0.0.1 in 2 services", "!Outage of")
 	n.want(1, "!Site ams failed")
 }
 
@@ -193,6 +193,11 @@ func TestOwnTimeLineKeepsTheReason(t *testing.T) {
 	n.setHosts(time.Minute, false, hosts[0])
 	n.wait(3 * time.Minute)
 	statustest.Mentions(t, n.incidentsOf(hosts[0].names[0])[0].Text(), "Duration: 2m\n", "because", "!may get a failing address")
+
+	n.setHosts(time.Minute, true, hosts[0])
+	n.setHosts(time.Minute, false, hosts[1])
+	other := hosts[1].names[0]
+	statustest.Mentions(t, n.incidentsOf(other)[0].Text(), other.Short()+": clients may get a failing address", "because")
 }
 
 func TestFailureOfAServerThatAnswersNamesItsService(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // This file writes the report about one service. Its times come from the row of that service, so they stay right even if
@@ -60,7 +61,12 @@ func (e *entry) entryOfRow(r row) *entry {
 	own := e.privateEntry(r)
 	p, whole := own.last(), e.last()
 	p.Failover.Answers = whole.Failover.Answers
-	p.Harm.Text = cmp.Or(whole.Harm.Text, p.Harm.Text) // This text has the reason, and names its service.
+	// The incident keeps the reason for only one service. For the others, that reason is an example.
+	if strings.HasPrefix(whole.Harm.Text, r.name+":") {
+		p.Harm.Text = whole.Harm.Text
+	} else {
+		p.Harm.Text = humanize.JoinSentences(p.Harm.Text, whole.Harm.Text)
+	}
 	until := p.Ended
 	if endedTogether := !p.Ended.IsZero() && whole.Ended.Sub(p.Ended).Abs() < settling; endedTogether {
 		p.EndText = whole.EndText

@@ -146,7 +146,7 @@ func (n *Node) reloadOnRequest(ctx context.Context, force bool) error {
 	before := files()
 	mayHaveMissedEdits := false
 	if force {
-		mayHaveMissedEdits = !own.tryToCatchUp(ctx) // an outdated state might have the file already
+		mayHaveMissedEdits = !own.tryToCatchUp(ctx) && own.hasOtherNodes() // an outdated state might have the file already
 		err = n.file.Force(ctx, "forced over the API")
 	} else {
 		err = n.reload(ctx, "requested over the API")
@@ -171,10 +171,13 @@ func (own *ownLog) tryToCatchUp(ctx context.Context) bool {
 	return own.requests.AwaitConfirmed(ctx) == nil
 }
 
+// hasOtherNodes reports whether the configuration in force can come from the file of another node.
+func (own *ownLog) hasOtherNodes() bool { return own.node.zones.Clustered && !own.members.IsAlone() }
+
 // checkFileIsInForce returns an error if the file in use, or one of its discover blocks, is older than what is in force.
 func (own *ownLog) checkFileIsInForce(ctx context.Context, wasEdited bool) error {
 	n := own.node
-	if !n.zones.Clustered || own.members.IsAlone() {
+	if !own.hasOtherNodes() {
 		return nil
 	}
 	if !own.tryToCatchUp(ctx) && wasEdited { // the leader has stored the edit, but this node may lack that event

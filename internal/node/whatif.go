@@ -94,7 +94,7 @@ func (own *ownLog) readDraft(ctx context.Context, st *state.State, old *config.C
 	}
 	if older := own.discovery.OlderTargetFiles(); len(older) > 0 {
 		note := "`rota reload --force` would also bring back the older targets in " + humanize.Names(older, 5) +
-			", which this preview leaves out. To keep the targets in force, first copy the newer files to this node."
+			" as soon as this node leads, which this preview leaves out. To keep the targets in force, first copy the newer files to this node."
 		edit.Notes = append(edit.Notes, note)
 	}
 	if applies || isOlder {

@@ -166,11 +166,12 @@ func (s *scheduler) answersElsewhere(e *entry) bool {
 // notePageTimes keeps the times that answersElsewhere needs. e.page already includes the probe.
 func (s *scheduler) notePageTimes(e *entry, t *Trace) {
 	began := coarse(int64(t.Started.Sub(s.base)))
+	takesNoClients := t.Observation.Status == rota.Down || t.Observation.Status == rota.Draining
 	passesWithoutPage := t.page == pageNotAsked && t.Observation.Status == rota.Up && !t.redirectsToPage
 	switch {
 	case t.page == pageQuick || t.page == pageSlow || passesWithoutPage:
 		e.plan.lastPageAnswer = max(e.plan.lastPageAnswer, began)
-	case t.Observation.Status == rota.Down && t.page != pageSilent:
+	case takesNoClients && t.page != pageSilent:
 		e.plan.lastFailure = max(e.plan.lastFailure, began)
 	}
 	switch {

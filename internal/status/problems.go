@@ -21,21 +21,22 @@ const maxProblems = 200
 
 // situation finds the problems of one moment, and puts them into words.
 type situation struct {
-	state           *state.State
-	now             time.Time
-	publishers      publishers
-	view            *View          // says what vantages see, and what clients get
-	cluster         *ClusterStatus // nil: this node runs alone
-	freeze          FreezeView
-	vantages        VantageList
-	proof           *Proof // nil: this node does not query the name servers
-	faults          dnsFaults
-	history         func() []explain.Record
-	overridden      func() map[rota.EndpointID]*rota.Override // see lastOverrides
-	shared          func() *sharedFindings
-	sitesAllDown    *sync.Map // of bool, by site; see isAllDown
-	sitesMostlyDown *sync.Map // likewise; see isMostlyDown
-	sample          *sample   // nil: all services are examined
+	state         *state.State
+	now           time.Time
+	publishers    publishers
+	view          *View          // says what vantages see, and what clients get
+	cluster       *ClusterStatus // nil: this node runs alone
+	freeze        FreezeView
+	vantages      VantageList
+	proof         *Proof // nil: this node does not query the name servers
+	faults        dnsFaults
+	history       func() []explain.Record
+	overridden    func() map[rota.EndpointID]*rota.Override // see lastOverrides
+	shared        func() *sharedFindings
+	sitesAllDown  *sync.Map                  // of bool, by site; see isAllDown
+	downAddresses func() map[netip.Addr]bool // see findDownAddresses
+	sitesHalfDown *sync.Map                  // of bool, by site; see isHalfDown
+	sample        *sample                    // nil: all services are examined
 
 	subject         *rota.Service    // the only service of interest; nil: all are
 	subjectFailover *ServiceFailover // its judgment; may be nil
@@ -231,7 +232,8 @@ func (v *View) situation() *situation {
 	if v.sources.Cluster != nil {
 		in.cluster = new(v.sources.Cluster())
 	}
-	in.sitesAllDown, in.sitesMostlyDown = new(sync.Map), new(sync.Map)
+	in.sitesAllDown, in.sitesHalfDown = new(sync.Map), new(sync.Map)
+	in.downAddresses = sync.OnceValue(in.findDownAddresses)
 	in.shared = sync.OnceValue(in.sharedProblems)
 	in.proof = v.proof()
 	in.faults = findDNSFaults(in.state, in.proof)

@@ -19,7 +19,7 @@ import (
 // troubleGroup is the services that have the same trouble for the same cause.
 type troubleGroup struct {
 	kind     problem.Kind
-	lostSite bool // the cause is that sites have failed, or most of their servers
+	lostSite bool // the cause is that sites have failed, or half of their servers
 	since    time.Time
 	services []serviceTrouble // at least one
 }
@@ -99,7 +99,7 @@ func (g *troubleGroup) hasLeftSites() bool {
 // sitesHaveFailed reports whether sites are the cause of a trouble. A service can also lose its only host in a site
 // whose other hosts work, and then the host is the cause.
 func (in *situation) sitesHaveFailed(t *serviceTrouble, kind problem.Kind) bool {
-	mostlyWorks := func(site string) bool { return !in.isMostlyDown(site) }
+	mostlyWorks := func(site string) bool { return !in.isHalfDown(site) }
 	return t.hasLeftSites(kind) && !slices.ContainsFunc(selection.LostSitesOf(t.Service, t.sel), mostlyWorks)
 }
 

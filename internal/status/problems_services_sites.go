@@ -55,35 +55,28 @@ func (in *situation) searchAllDown(site string) bool {
 	return true
 }
 
-// downPerWorking is how many servers of a site must be down for each server that works, and also at least, before their
-// services are one problem. Two servers of a working site stay two problems, but twelve servers do not become twelve
-// problems because a thirteenth has no check or has not failed yet.
-const downPerWorking = 3
+// leastDownServers is how many servers of a site must be down before their services are one problem. Two servers of a
+// working site stay two problems, but twelve servers do not become twelve problems because a thirteenth has no check.
+const leastDownServers = 3
 
-// isMostlyDown reports whether a site has failed, or so many of its servers that people must look at the site. The
+// isHalfDown reports whether a site has failed, or at least half of its addresses with a verdict. The
 // result is kept, like that of isAllDown.
-func (in *situation) isMostlyDown(site string) bool {
-	mostlyDown, isKnown := in.sitesMostlyDown.Load(site)
+func (in *situation) isHalfDown(site string) bool {
+	halfDown, isKnown := in.sitesHalfDown.Load(site)
 	if !isKnown {
-		mostlyDown = in.isAllDown(site) || in.searchMostlyDown(site)
-		in.sitesMostlyDown.Store(site, mostlyDown)
+		halfDown = in.isAllDown(site) || in.searchHalfDown(site)
+		in.sitesHalfDown.Store(site, halfDown)
 	}
-	return mostlyDown.(bool)
+	return halfDown.(bool)
 }
 
-// searchMostlyDown counts the servers of a site. A server works if it passes the checks of any service.
-func (in *situation) searchMostlyDown(site string) bool {
-	downAnywhere := map[netip.Addr]bool{}
-	for u := range in.state.UnusualServices() {
-		for _, address := range u.Down {
-			downAnywhere[address] = true
-		}
-	}
+// searchHalfDown counts the addresses of a site. An address works if it passes the checks of any service.
+func (in *situation) searchHalfDown(site string) bool {
+	downAnywhere := in.downAddresses()
 	down, working := map[netip.Addr]bool{}, map[netip.Addr]bool{}
-	outweighs := func(down map[netip.Addr]bool) bool { return len(down) >= downPerWorking*max(len(working), 1) }
 	for address, status := range in.healthAt(site) {
 		switch {
-		case !outweighs(downAnywhere): // This ends the search early in a site that works.
+		case len(downAnywhere) < max(len(working), leastDownServers): // This ends the search early in a site that works.
 			return false
 		case status == rota.Up || status == rota.Draining:
 			working[address] = true
@@ -92,7 +85,23 @@ func (in *situation) searchMostlyDown(site string) bool {
 			down[address] = true
 		}
 	}
-	return outweighs(down)
+	perFamily := map[rota.Type]int{} // A server may have an address in each family.
+	for address := range down {
+		perFamily[rota.AddressType(address)]++
+	}
+	servers := max(perFamily[rota.TypeA], perFamily[rota.TypeAAAA])
+	return servers >= leastDownServers && len(down) >= len(working)
+}
+
+// findDownAddresses returns the addresses that are down in any service.
+func (in *situation) findDownAddresses() map[netip.Addr]bool {
+	down := map[netip.Addr]bool{}
+	for u := range in.state.UnusualServices() {
+		for _, address := range u.Down {
+			down[address] = true
+		}
+	}
+	return down
 }
 
 // healthAt yields the address and the verdict of each endpoint in a site, for all services.

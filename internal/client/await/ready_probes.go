@@ -58,13 +58,25 @@ func (p *Probes) Step(e status.EndpointView) progress.Step {
 	if e.Verdict != rota.Up || !progress.IsProbed(e) {
 		return progress.Step{Done: true, Text: "there is nothing to confirm", NotTried: "this node has not probed it"}
 	}
-	if reply, isKnown := p.replies[EndpointID(e)]; isKnown && (reply.step.Done || !e.Confirms) {
+	reply, isKnown := p.replies[EndpointID(e)]
+	switch {
+	case reply.step.Done:
+		return reply.step
+	case p.awaitsRegularProbe(e):
+		return progress.PassedSince(e.Passed, p.since)
+	case isKnown:
 		return reply.step
 	}
-	if e.Confirms && !p.since.IsZero() {
-		return progress.PassedSince(e.Passed, p.since)
-	}
 	return progress.Waiting("waiting for a new probe")
+}
+
+// awaitsRegularProbe reports whether an endpoint needs no request. It needs one after all if no regular probe has come.
+func (p *Probes) awaitsRegularProbe(e status.EndpointView) bool {
+	if !e.Confirms || p.began.IsZero() {
+		return false
+	}
+	hasOnlyOldPass := !e.Passed.IsZero() && e.Passed.Before(p.since)
+	return !hasOnlyOldPass || time.Since(p.began) < ResultWithin
 }
 
 // Ask has the node probe the endpoints that need a request, one after the other. List the endpoints again before
@@ -75,12 +87,15 @@ func (p *Probes) Ask(ctx context.Context, endpoints []status.EndpointView) error
 		p.replies = map[rota.EndpointID]probeReply{}
 	}
 	for _, e := range endpoints {
-		if e.Verdict != rota.Up {
+		switch step := p.Step(e); {
+		case e.Verdict != rota.Up:
 			delete(p.replies, EndpointID(e))
+		case step.Done && p.awaitsRegularProbe(e): // Hundreds of names rarely pass their last probes all at once.
+			p.replies[EndpointID(e)] = probeReply{step: step}
 		}
 	}
 	due := immutable.Filter(endpoints, func(e status.EndpointView) bool {
-		needsRequest := !e.Confirms && !p.Step(e).Done
+		needsRequest := !p.awaitsRegularProbe(e) && !p.Step(e).Done
 		return needsRequest && time.Since(p.replies[EndpointID(e)].at) >= repeatAfter
 	})
 	for i, e := range due {

@@ -3,6 +3,7 @@ package await
 import (
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/progress"
@@ -53,5 +54,33 @@ func TestReturnedBy(t *testing.T) {
 		if got := returnedBy(c.preview)[id]; got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
+	}
+}
+
+func TestRegularProbeConfirmsUntilTheVerdictFalls(t *testing.T) {
+	since := time.Now()
+	p := Probes{began: since, since: since, replies: map[rota.EndpointID]probeReply{}}
+	e := status.EndpointView{Verdict: rota.Up, Probed: true, Confirms: true}
+	for _, c := range []struct {
+		when    string
+		verdict rota.Status
+		passed  time.Time
+		want    bool
+	}{
+		{"a probe from before the restart", rota.Up, since.Add(-time.Second), false},
+		{"a new probe", rota.Up, since.Add(time.Second), true},
+		{"a single failure", rota.Up, time.Time{}, true},
+		{"the verdict down, which keeps it out", rota.Down, time.Time{}, true},
+		{"the verdict up without a pass at this node", rota.Up, time.Time{}, false},
+	} {
+		e.Verdict, e.Passed = c.verdict, c.passed
+		if err := p.Ask(t.Context(), []status.EndpointView{e}); err != nil || p.Step(e).Done != c.want {
+			t.Errorf("after %s: %+v, %v", c.when, p.Step(e), err)
+		}
+	}
+
+	p.began, e.Passed = since.Add(-ResultWithin), since.Add(-time.Second)
+	if p.awaitsRegularProbe(e) {
+		t.Error("the wait for a regular probe has no end")
 	}
 }
