@@ -192,7 +192,7 @@ func TestOwnTimeLineKeepsTheReason(t *testing.T) {
 	n.repair(0, standby)
 	n.setHosts(time.Minute, false, hosts[0])
 	n.wait(3 * time.Minute)
-	statustest.Mentions(t, n.incidentsOf(hosts[0].names[0])[0].Text(), "Duration: 2m\n", "because", "!may get a failing address")
+	statustest.Mentions(t, n.incidentsOf(hosts[0].names[0])[0].Text(), "Duration: 2m\n", "because")
 
 	n.setHosts(time.Minute, true, hosts[0])
 	n.setHosts(time.Minute, false, hosts[1])

@@ -61,12 +61,8 @@ func (e *entry) entryOfRow(r row) *entry {
 	own := e.privateEntry(r)
 	p, whole := own.last(), e.last()
 	p.Failover.Answers = whole.Failover.Answers
-	// The incident keeps the reason for only one service. For the others, that reason is an example.
-	if strings.HasPrefix(whole.Harm.Text, r.name+":") {
-		p.Harm.Text = whole.Harm.Text
-	} else {
-		p.Harm.Text = humanize.JoinSentences(p.Harm.Text, whole.Harm.Text)
-	}
+	// The incident keeps the reason for only one service, which that sentence names. For the others, it is an example.
+	p.Harm.Text = humanize.JoinSentences(p.Harm.Text, whole.Harm.Text)
 	until := p.Ended
 	if endedTogether := !p.Ended.IsZero() && whole.Ended.Sub(p.Ended).Abs() < settling; endedTogether {
 		p.EndText = whole.EndText
