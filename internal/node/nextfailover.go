@@ -262,7 +262,8 @@ func inputsOf(facts *readiness.Facts, evidenceChanges uint64) judgedInputs {
 	others.Now = time.Time{}
 	others.State = nil
 	others.Probe = nil
-	others.OldTTLs = nil // they change only with the state and the time
+	others.OldTTLs = nil     // they change only with the state and the time
+	others.IdlePattern = nil // an edit of a check changes the state too
 	others.Publishers = slices.Clone(facts.Publishers)
 	var proxying []bool
 	for i, p := range facts.Publishers {

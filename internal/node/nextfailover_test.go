@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -256,5 +257,18 @@ func TestNewStateShortensTheRestOfTheJudge(t *testing.T) {
 				t.Errorf("a new state: %t; the judge rests for %v, want %v", hasNewState, got, want)
 			}
 		})
+	}
+}
+
+// reflect.DeepEqual never finds two functions equal, so one function among the inputs makes an idle node judge for ever.
+func TestFunctionsAmongTheFactsCauseNoJudgment(t *testing.T) {
+	facts := &readiness.Facts{State: &state.State{}}
+	for _, field := range reflect.ValueOf(facts).Elem().Fields() {
+		if field.Kind() == reflect.Func {
+			field.Set(reflect.MakeFunc(field.Type(), func([]reflect.Value) []reflect.Value { return nil }))
+		}
+	}
+	if !inputsOf(facts, 0).stillHoldFor(inputsOf(facts, 0)) {
+		t.Error("equal facts count as changed: clear the new function in inputsOf")
 	}
 }
