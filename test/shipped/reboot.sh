@@ -43,6 +43,8 @@ drained=$(grep -c '^draining' /tmp/both || true)
 ((drained == 1)) || fail "$drained servers were drained"
 waiting=$(grep -c '^waiting for .* to return from its reboot' /tmp/both || true)
 ((waiting == 1)) || fail "$waiting servers have waited"
+forget_log web1 # the start before the shutdown has also said what a shutdown would do
+forget_log web2
 boot web1
 boot web2
 eventually 'a shutdown would .*' unit_log web1
