@@ -10,7 +10,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/eventtext"
@@ -116,9 +115,7 @@ func (f failback) retry(v *status.View) failback {
 		f.names = nil // The same services are refused, and the others have had their order.
 		return f
 	}
-	if feature.FailbackHasRequestTime.In(v.State.Format()) {
-		f.event.Requested = cmp.Or(f.event.Requested, f.event.At)
-	}
+	f.event.Requested = cmp.Or(f.event.Requested, f.event.At)
 	var services []rota.Name
 	for _, r := range f.refused {
 		if v.State.ServiceList().Has(r.Service) {

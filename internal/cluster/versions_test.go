@@ -39,7 +39,7 @@ func TestOlderMemberIsRefused(t *testing.T) {
 
 		formatOfB.Store(rota.OldestFormat - 1)
 		want("b runs a version of rota that is too old for this cluster: " +
-			"upgrade that node to the release a01eecf3 first and then to this version, or remove it")
+			"upgrade that node to the release 14602532 first and then to this version, or remove it")
 		if err := a.Transfer(t.Context(), m.nodes["b"].ID()); err == nil {
 			t.Fatal("the older node leads")
 		}

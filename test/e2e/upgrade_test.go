@@ -19,7 +19,7 @@ import (
 // has format 6, do not, but their data opens.
 const (
 	earlyRelease = "1118d54d"
-	lastRelease  = "a01eecf3"
+	lastRelease  = "14602532"
 )
 
 // A cluster of the last release is upgraded node by node, while endpoints die, return and are drained. No answer is

@@ -10,5 +10,5 @@
 //
 // To find the cause of a changed digest, write the results before and after your change to files, and compare the files:
 //
-//	go test ./internal/rota/digesttest -run TestDigests/short/selection/13 -results "$PWD/after.txt"
+//	go test ./internal/rota/digesttest -run TestDigests/short/selection/14 -results "$PWD/after.txt"
 package digesttest

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
@@ -159,7 +158,7 @@ const DrainedStandbyReason = "with failback: strict, a drained standby gets no c
 
 // isDrainedStandby reports whether DrainedStandbyReason applies to an endpoint that is up.
 func (v *explainedService) isDrainedStandby(m selection.Candidate) bool {
-	if m.Cause != selection.CauseDrained || !feature.DrainedStandbysStayOut.In(v.state.Format()) {
+	if m.Cause != selection.CauseDrained {
 		return false
 	}
 	return slices.Contains(v.selection.DrainedStandbys(v.Policy), m.Address)

@@ -12,17 +12,5 @@ package feature
 // Feature is a rule that nodes follow only if all of them know it. Its value is the first format that has it.
 type Feature int
 
-// DrainedStandbysStayOut keeps a drained standby of a strict failback from serving as the last resort.
-const DrainedStandbysStayOut Feature = 14
-
-// LastResortKeepsExpectUp limits an answer with a last resort to the number of endpoints that expect_up allows.
-const LastResortKeepsExpectUp Feature = 14
-
-// WarmUpAwaitsAll makes a first answer wait for all verdicts, even if as many endpoints are up as expect_up says.
-const WarmUpAwaitsAll Feature = 14
-
-// FailbackHasRequestTime lets an event say since when its failback has waited for verdicts.
-const FailbackHasRequestTime Feature = 14
-
 // In reports whether a format has the feature.
 func (f Feature) In(format int) bool { return format >= int(f) }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // With `failback: strict`, a drained standby is no last resort. It may have been drained because its data is old, and
@@ -14,9 +13,6 @@ import (
 
 // barDrainedStandbys bars the drained endpoints whose priority is worse than the best priority that no hold bars.
 func (c *chooser) barDrainedStandbys() {
-	if !feature.DrainedStandbysStayOut.In(c.Format) {
-		return
-	}
 	inUse := c.v4.bestUnbarred()
 	if best := c.v6.bestUnbarred(); best != 0 {
 		inUse = betterPriority(inUse, best)

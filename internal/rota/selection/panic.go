@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // keepLastGoodAnswer prepares a panic with the last good answer. If that answer would be empty, all endpoints serve.
@@ -30,7 +29,7 @@ func (f *family) readmitLastResort() {
 		return
 	}
 	lastResorts := f.lastResorts()
-	if f.policy.ExpectUp > 0 && feature.LastResortKeepsExpectUp.In(f.Format) {
+	if f.policy.ExpectUp > 0 {
 		slices.SortStableFunc(lastResorts, func(a, b int) int { return f.compareExpected(&f.candidates[a], &f.candidates[b]) })
 		lastResorts = lastResorts[:min(len(lastResorts), f.policy.ExpectUp)]
 		f.plan.othersMayBeReplicas = len(lastResorts) > 0

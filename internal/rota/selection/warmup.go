@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // hasNoAnswerYet reports whether the family has no endpoints, or still waits for their first verdicts.
@@ -20,10 +19,6 @@ func (f *family) awaitFirstVerdicts() bool {
 	}
 	if f.hold.isStrict() {
 		// Publishers write nothing during a warm-up, so the barred addresses would stay in the DNS that they update.
-		return false
-	}
-	expectedAreUp := f.policy.ExpectUp > 0 && f.count.up >= f.policy.ExpectUp
-	if expectedAreUp && !feature.WarmUpAwaitsAll.In(f.Format) {
 		return false
 	}
 	hasVerdict := f.count.anyUpOrDown() || f.count.draining > 0
