@@ -176,6 +176,7 @@ func (v *View) judgeServed(t *serviceTrouble) {
 		return
 	}
 	a := v.givenAnswer(t)
+	t.hasOnlyUncheckedLeft = t.onlyUncheckedAreLeft(&a)
 	s := Served{Since: t.sel.At, Drained: firstAddresses(a.drained)}
 	s.Gets, s.Family, s.Place = v.classify(t, &a)
 	switch {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status/problem"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // Urgency says whether the reader of a message must get up. It changes no level, and decides nothing about who is told.
@@ -12,17 +13,19 @@ type Urgency int
 
 // The values of Urgency. The zero value means that nobody has judged the situation.
 const (
-	UrgencyNone    Urgency = iota + 1 // clients are served, and rota handles what is broken
-	UrgencySoon                       // clients are served, but rota cannot handle the fault by itself
-	UrgencyUnknown                    // rota cannot tell whether clients are served
-	UrgencyNow                        // clients fail
+	UrgencyNone     Urgency = iota + 1 // clients are served, and rota handles what is broken
+	UrgencyFailback                    // clients are served, and stay at the standby until a person moves them back
+	UrgencySoon                        // clients are served, but rota cannot handle the fault by itself
+	UrgencyUnknown                     // rota cannot tell whether clients are served
+	UrgencyNow                         // clients fail
 )
 
 var urgencyTexts = map[Urgency]string{
-	UrgencyNone:    "No action is needed now.",
-	UrgencySoon:    "Act soon.",
-	UrgencyUnknown: "Check now.",
-	UrgencyNow:     "Act now.",
+	UrgencyNone:     "No action is needed now.",
+	UrgencyFailback: "Clients are served, but a person must move them back.",
+	UrgencySoon:     "Act soon.",
+	UrgencyUnknown:  "Check now.",
+	UrgencyNow:      "Act now.",
 }
 
 // Text returns the sentence with which a message begins.
@@ -57,8 +60,12 @@ func (in *situation) urgency(examined []serviceTrouble, only map[string]bool, to
 		case served.Gets.IsOutage() && examined[i].isAsOrdered():
 		case served.Gets.IsOutage():
 			return UrgencyNow
+		case examined[i].hasOnlyUncheckedLeft:
+			out = max(out, UrgencyUnknown)
 		case served.IsLastResort():
 			out = max(out, UrgencySoon)
+		case examined[i].sel != nil && IsFailbackDue(examined[i].Service, examined[i].sel):
+			out = max(out, UrgencyFailback)
 		}
 	}
 	if _, unresolvable := in.unresolvableBriefing(only); len(unresolvable) > 0 || len(in.withheldNames(only)) > 0 {
@@ -77,4 +84,27 @@ func (in *situation) urgency(examined []serviceTrouble, only map[string]bool, to
 // isAsOrdered reports whether people have taken out every endpoint, for example to show the fallback during a maintenance.
 func (t *serviceTrouble) isAsOrdered() bool {
 	return t.dead == nil && len(t.taken) > 0 && len(t.taken) == len(t.Endpoints)
+}
+
+// onlyUncheckedAreLeft reports whether failures have left the clients only endpoints without a check, such as a sorry
+// server. These count as up whatever they serve. An endpoint that a person has taken out is no failure.
+func (t *serviceTrouble) onlyUncheckedAreLeft(given *givenAnswer) bool {
+	if len(given.working) == 0 || slices.ContainsFunc(given.working, isChecked) {
+		return false
+	}
+	checked := 0
+	for i := range t.Endpoints {
+		checked += rota.OneIf(isChecked(&t.Endpoints[i]))
+	}
+	failed := len(immutable.Filter(t.failing, isChecked))
+	takenOut := 0
+	for _, o := range t.taken {
+		takenOut += rota.OneIf(isChecked(t.Endpoint(o.Endpoint.Address)))
+	}
+	return failed > 0 && failed+takenOut == checked
+}
+
+// isChecked reports whether a check decides the health of an endpoint.
+func isChecked(e *rota.Endpoint) bool {
+	return slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return !u.Observe })
 }

@@ -1,6 +1,7 @@
 package status_test
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
@@ -49,6 +50,64 @@ func TestUrgency(t *testing.T) {
 				}
 			}
 			if got := v.Briefing(c.only, told).Urgency; got != c.want {
+				t.Errorf("got %q, want %q\n%s", got.Text(), c.want.Text(), x.List())
+			}
+		})
+	}
+}
+
+func TestUrgencyAtAStandby(t *testing.T) {
+	const sorry = "192.0.2.29"
+	withSorryServer := func(s *rota.Service) {
+		s.Endpoints = append(s.Endpoints, rota.Endpoint{Address: netip.MustParseAddr(sorry), Priority: 3, Weight: 1})
+		s.Safety.FailOpenBelow = 0
+	}
+	withManualFailback := func(s *rota.Service) {
+		withBackup(s)
+		s.Policy.Failback = rota.FailbackManual
+		s.Safety.MinHold = 0
+	}
+	drain := func(x *statustest.Cluster, address string) {
+		x.Override(time.Minute, "mira", "kernel", rota.ActionMaintenance, statustest.API, address)
+	}
+	failAndReturn := func(x *statustest.Cluster) {
+		x.FailAll(time.Minute, first)
+		x.Recover(10*time.Minute, first)
+	}
+	for _, c := range []struct {
+		name   string
+		layout func(*rota.Service)
+		do     func(*statustest.Cluster)
+		want   status.Urgency
+	}{
+		{"one of two servers fails", withSorryServer, func(x *statustest.Cluster) { x.FailAll(time.Minute, first) }, status.UrgencyNone},
+		{"both servers fail", withSorryServer, func(x *statustest.Cluster) { x.FailAll(time.Minute, first, second) }, status.UrgencyUnknown},
+		{
+			"people take both servers out", withSorryServer,
+			func(x *statustest.Cluster) {
+				drain(x, first)
+				drain(x, second)
+				x.FailAll(2*time.Minute, first, second)
+			}, status.UrgencyNone,
+		},
+		{
+			"the other server fails during a maintenance", withSorryServer,
+			func(x *statustest.Cluster) { drain(x, first); x.FailAll(2*time.Minute, second) }, status.UrgencyUnknown,
+		},
+		{"the main server is still down", withManualFailback, func(x *statustest.Cluster) { x.FailAll(time.Minute, first) }, status.UrgencyNone},
+		{"the name waits for a failback", withManualFailback, failAndReturn, status.UrgencyFailback},
+		{"the clients return by themselves", withBackup, failAndReturn, status.UrgencyNone},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			x := withLayout(t, c.layout)
+			c.do(x)
+			x.InStep("cf")
+			v := x.Sources.View()
+			var told []*status.Finding
+			for _, f := range v.Findings() {
+				told = append(told, &f)
+			}
+			if got := v.Briefing(nil, told).Urgency; got != c.want {
 				t.Errorf("got %q, want %q\n%s", got.Text(), c.want.Text(), x.List())
 			}
 		})

@@ -43,6 +43,7 @@ type serviceTrouble struct {
 	hasRecovered bool // see hasRecoveredInFreeze
 
 	hasRecoveredEndpoint bool // an endpoint is up again, but a freeze keeps it out of the answer
+	hasOnlyUncheckedLeft bool // see onlyUncheckedAreLeft
 	failsOnTrial         bool // one of those without a verdict fails a check that is on trial
 	isDiscovered         bool // a source has found the service, so nobody writes the keys of its endpoints
 }
