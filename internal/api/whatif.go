@@ -220,6 +220,29 @@ type Forecast struct {
 	More    int              `json:"more,omitempty" doc:"Answers that were left out."`
 	Notes   []string         `json:"notes,omitempty" doc:"What was assumed, and what else would happen."`
 	Edit    *config.Diff     `json:"edit,omitempty" doc:"With reload: what changes in the configuration."`
+
+	OlderTargets *OlderTargets `json:"older_targets,omitempty" doc:"With reload: what only a forced reload would change, as soon as this node leads. The answers leave that out."`
+}
+
+// OlderTargets describes a node's files with targets that are older than the targets in force.
+type OlderTargets struct {
+	Files     []string `json:"files" nullable:"false"`
+	Returning []string `json:"returning,omitempty" doc:"The endpoints that only these files have, as SERVICE/ADDRESS."`
+	Leaving   []string `json:"leaving,omitempty" doc:"The endpoints in force that these files lack."`
+}
+
+// note says what a forced reload would do with the files.
+func (o *OlderTargets) note() string {
+	const maxNamed = 10
+	note := "`rota reload --force` would also bring back the older targets in " + humanize.Names(o.Files, maxNamed) +
+		" as soon as this node leads."
+	if len(o.Returning) > 0 {
+		note += " It would add " + humanize.Names(o.Returning, maxNamed) + "."
+	}
+	if len(o.Leaving) > 0 {
+		note += " It would remove " + humanize.Names(o.Leaving, maxNamed) + "."
+	}
+	return note + " To keep the targets in force, first copy the newer files to this node."
 }
 
 // ForecastAnswer is what some clients of one name would get.
@@ -266,16 +289,22 @@ func (f *Forecast) Summary() string {
 		return "Resolvers would give failing answers for up to " + wholeSeconds(longest)
 	case slices.ContainsFunc(f.Answers, ForecastAnswer.Changes):
 		text = "Answers would change, and none would fail"
+	case f.OlderTargets != nil:
+		return "A forced reload would bring back OLDER targets, and can change answers"
 	}
 	return text + " in the next " + wholeSeconds(f.For)
 }
 
 // AllNotes returns the notes for commands and pages.
 func (f *Forecast) AllNotes() []string {
-	if slices.ContainsFunc(f.Answers, ForecastAnswer.losesRecord) {
-		return append(slices.Clone(f.Notes), OpenConnectionsNote)
+	notes := slices.Clone(f.Notes)
+	if f.OlderTargets != nil {
+		notes = slices.Insert(notes, 0, f.OlderTargets.note())
 	}
-	return f.Notes
+	if slices.ContainsFunc(f.Answers, ForecastAnswer.losesRecord) {
+		notes = append(notes, OpenConnectionsNote)
+	}
+	return notes
 }
 
 // losesRecord reports whether clients have to leave an address or an alias, for a time or to the end.

@@ -48,6 +48,7 @@ func (own *ownLog) previewReload(ctx context.Context, q api.Question, p forecast
 	switch {
 	case err == nil:
 		out.Edit = p.Edit.Diff
+		out.OlderTargets = p.Edit.OlderTargets
 	case p.Edit.Diff != nil:
 		err = fmt.Errorf("%w\n\n%s", err, strings.TrimSpace(p.Edit.Diff.Text()))
 	}
@@ -92,11 +93,7 @@ func (own *ownLog) readDraft(ctx context.Context, st *state.State, old *config.C
 	if isOlder {
 		edit.Notes = append(edit.Notes, "The file is older than the configuration in force, so only `rota reload --force` makes these changes.")
 	}
-	if older := own.discovery.OlderTargetFiles(); len(older) > 0 {
-		note := "`rota reload --force` would also bring back the older targets in " + humanize.Names(older, 5) +
-			" as soon as this node leads, which this preview leaves out. To keep the targets in force, first copy the newer files to this node."
-		edit.Notes = append(edit.Notes, note)
-	}
+	edit.OlderTargets = own.discovery.OlderTargets(next)
 	if applies || isOlder {
 		edit.Config = next
 		edit.Spec, _ = configfile.SpecOf(next)

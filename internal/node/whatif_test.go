@@ -208,8 +208,16 @@ func TestPreviewNamesOlderTargets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if notes := strings.Join(out.Notes, " "); strings.Contains(notes, "older targets in "+targetsOf(m.Name)) != want {
-				t.Errorf("node %s notes %q", m.Name, notes)
+			notes := strings.Join(out.AllNotes(), " ")
+			for _, warning := range []string{
+				"older targets in " + targetsOf(m.Name), "add www.example.test/192.0.2.1.", "remove www.example.test/192.0.2.2.",
+			} {
+				if strings.Contains(notes, warning) != want {
+					t.Errorf("node %s notes %q; want %q: %v", m.Name, notes, warning, want)
+				}
+			}
+			if strings.HasPrefix(out.Summary(), "No answer would change") == want {
+				t.Errorf("node %s says %q", m.Name, out.Summary())
 			}
 		}
 	})

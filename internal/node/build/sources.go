@@ -199,12 +199,17 @@ func reasonOfRequest(source rota.Name, err error) error {
 // other nodes may have had newer ones.
 func ChangesOf(st *state.State, from *rota.FileSource, files []rota.TargetFile, own []rota.SourceInput) ([]rota.Discovered, discover.Faults) {
 	before := ServicesOf(st, from.Name)
-	now, troubles := discover.Services(from, discover.WithoutOlder(st, files, own, before), discover.Parse{Target: config.ParseTarget, Service: config.ParseService}, before)
+	now, troubles := ServicesIn(from, discover.WithoutOlder(st, files, own, before), before)
 	changes := state.Differences(from.Name, before, now)
 	for i := range changes {
 		changes[i].Leave = true // whoever removes a service from a configuration keeps its records, too
 	}
 	return changes, troubles
+}
+
+// ServicesIn returns the services that the files of a source name, and what is wrong. before are its services in force.
+func ServicesIn(from *rota.FileSource, files []rota.TargetFile, before []rota.Service) ([]rota.Service, discover.Faults) {
+	return discover.Services(from, files, discover.Parse{Target: config.ParseTarget, Service: config.ParseService}, before)
 }
 
 // UnusedTargets says which services of files are not in use, since another part of the configuration has the same.

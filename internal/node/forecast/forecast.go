@@ -39,6 +39,8 @@ type Edit struct {
 	Spec   rota.Spec      // of its event, without services
 	Diff   *config.Diff
 	Notes  []string
+
+	OlderTargets *api.OlderTargets
 }
 
 type simulation struct {
