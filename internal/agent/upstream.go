@@ -34,7 +34,7 @@ type targetsResponse struct {
 
 	// Variables has the values that each text of a target got from variables with a secret's name, so that the
 	// agent's log hides them too.
-	Variables map[string][]string `json:"variables,omitempty"`
+	Variables text.SecretTexts `json:"variables,omitempty"`
 }
 
 // HTTPUpstream is the Upstream for a node.
@@ -95,10 +95,7 @@ func (u *HTTPUpstream) Targets(ctx context.Context, known TargetList) (TargetLis
 	if b.TrustVersion != "" && u.TrustVersion != nil && b.TrustVersion != u.TrustVersion() {
 		u.UpdateTrust(ctx, u.Base)
 	}
-	for checkText, values := range b.Variables {
-		text.RememberText(checkText, values...)
-	}
-	for _, target := range b.Targets { // Their other texts stay visible.
+	for _, target := range b.Targets { // The texts that b.Variables lacks stay visible.
 		if target.Check == nil {
 			continue
 		}

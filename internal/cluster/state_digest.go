@@ -45,7 +45,9 @@ func (n *Node) Digest(ctx context.Context, atLeast uint64) (index uint64, sum st
 		return n.digested.index, n.digested.sum, nil
 	}
 	hash := sha256.New()
-	if err := newStreamEncoder(contextWriter{ctx, hash}).writeSnapshot(s.SnapshotInParts()); err != nil {
+	snapshot, lists := s.SnapshotInParts()
+	snapshot.SecretTexts = nil // No decision depends on them.
+	if err := newStreamEncoder(contextWriter{ctx, hash}).writeSnapshot(snapshot, lists); err != nil {
 		return s.Index(), "", err
 	}
 	n.digested = digest{s.Index(), hex.EncodeToString(hash.Sum(nil))}

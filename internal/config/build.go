@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // builder makes a Config of the tree that its parser makes of the files.
@@ -20,6 +21,7 @@ type builder struct {
 	*input
 	parser      *syntax.Parser
 	checkFormat *checkFormat
+	substituted substitutions
 
 	// Of a reading in parts. If it finds a problem, or if whole is true, its result is dropped.
 	last, next *reloadCache
@@ -31,23 +33,25 @@ type builder struct {
 // reads the configuration as a whole.
 func newBuilder(o Options, last *reloadCache) *builder {
 	in := newInput(o)
-	parse := syntax.Options{Env: in.o.Env, MainKey: "services", StandIn: in.o.standIn}
+	substituted := substitutions{}
+	parse := syntax.Options{Env: substituted.recording(in.o.Env), MainKey: "services", StandIn: in.o.standIn}
 	if last != nil {
 		parse.PerPart = in.o.perPart
 	}
 	return &builder{
 		input: in, parser: in.newParser(parse), checkFormat: newCheckFormat(o.Checks), last: cmp.Or(last, &reloadCache{}),
+		substituted: substituted,
 	}
 }
 
 // load turns the text of a file, and of all it includes, into a Config.
 func (b *builder) load(name string, open func(*input) (string, error)) (*Config, error) {
-	text, err := open(b.input)
+	content, err := open(b.input)
 	if err != nil {
 		b.Add(syntax.Problem{File: name, Message: err.Error()})
 		return nil, b.Err()
 	}
-	root := b.parser.Load(name, text)
+	root := b.parser.Load(name, content)
 	if root == nil || root.Kind != syntax.Map {
 		return nil, b.Err()
 	}
@@ -60,6 +64,8 @@ func (b *builder) load(name string, open func(*input) (string, error)) (*Config,
 	}
 	c.Files, c.Sources, c.Warnings, c.Notes = slices.Clone(b.Paths()), b.Recorded(), b.Warnings(), b.Notes()
 	c.Skipped, c.idlePatterns = b.skipped, b.idlePatterns
+	c.Variables = b.substituted.variables()
+	c.SecretTexts = b.secretTexts
 	if b.o.Positions {
 		c.Positions = newPositions(root)
 	}
@@ -159,10 +165,12 @@ type input struct {
 
 	skipped      []syntax.Problem        // see Config.Skipped
 	idlePatterns map[patternOwner]string // see Config.IdlePattern
+	secretTexts  text.SecretTexts        // see Config.SecretTexts
 }
 
 func newInput(o Options) *input {
 	in := &input{o: o.withDefaults(), used: map[string]bool{}, idlePatterns: map[patternOwner]string{}}
+	in.secretTexts = text.SecretTexts{}
 	in.Input = syntax.NewInput(in.o.filesystem)
 	in.WithoutLines = o.Runs
 	env := in.o.Env

@@ -174,7 +174,7 @@ func (s *scope) named(at, name, over *syntax.Node) (rota.Use, bool) {
 			return rota.Use{}, false
 		}
 		c.Name = e.Key
-		rememberVariables(&c, e.Value)
+		s.rememberVariables(&c, e.Value)
 		ok := true
 		if over != nil {
 			ok = s.overrides(over, string(c.Kind))
@@ -404,7 +404,7 @@ func (b *checkBuilder) idle() (checks []rota.Use) {
 		offered := slices.Contains(b.offered, name)
 		if c, err := b.format.parseURL(def.Text); offered && err == nil {
 			c.Name = name
-			rememberVariables(&c, def)
+			b.rememberVariables(&c, def)
 			checks = append(checks, rota.Use{Check: &c})
 		}
 		if b.used["check "+name] && !offered || def.Kind != syntax.Map {

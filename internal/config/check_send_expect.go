@@ -23,8 +23,8 @@ import (
 
 // judge refuses what a check says against itself, and warns of what is probably not meant. at names it in messages.
 func (s *scope) judge(at *syntax.Node, c rota.Check, from []*syntax.Node) {
-	rememberVariables(&c, at)
-	rememberVariables(&c, from...)
+	s.rememberVariables(&c, at)
+	s.rememberVariables(&c, from...)
 	b := s.b
 	where := func(key string) syntax.Place { return first(from, key).PlaceOr(at.At) }
 	if c.Method == "HEAD" && (c.Body != "" || c.BodyNot != "" || len(c.JSON) > 0) {
@@ -249,9 +249,9 @@ func tells(s string) bool {
 	return text.HeaderLooksSecret("", s) || slices.ContainsFunc(told.FindAllStringSubmatch(s, -1), func(m []string) bool { return m[2] != "" || text.SecretName(m[1]) })
 }
 
-// rememberVariables keeps the values of secret variables out of all output of this process. written are nodes from which
-// the check was read.
-func rememberVariables(c *rota.Check, written ...*syntax.Node) {
+// rememberVariables keeps the values of secret variables out of all output of this process, and adds them to
+// Config.SecretTexts for other processes. written are nodes from which the check was read.
+func (in *input) rememberVariables(c *rota.Check, written ...*syntax.Node) {
 	var values []string
 	for _, top := range written {
 		top.Walk(func(n *syntax.Node) {
@@ -260,8 +260,12 @@ func rememberVariables(c *rota.Check, written ...*syntax.Node) {
 			}
 		})
 	}
-	for _, t := range c.Texts() {
+	for _, t := range append(c.Texts(), &c.Data, &c.Send, &c.SendHex) {
 		text.RememberText(*t, values...)
+		if secrets := text.VariablesIn(*t); len(secrets) > 0 {
+			in.uses("secret text", *t) // Otherwise the next reading could reuse the service, and miss the text.
+			in.secretTexts[*t] = secrets
+		}
 	}
 }
 

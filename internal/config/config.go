@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Config is what one rota.yaml and the files it includes say, with every default filled in. It is immutable.
@@ -58,6 +59,9 @@ type Config struct {
 	IdleChecks []rota.Use          // named ones that no service uses or that are offered, sorted by name
 
 	varied []Secret // data and what is sent that a variable is part of
+
+	Variables   Variables
+	SecretTexts text.SecretTexts // of all checks, also those of templates
 
 	Files    []string         // read to make this, the first being the one asked for: configuration, zone files, secrets
 	Warnings []syntax.Problem // what is allowed and probably not meant

@@ -2,7 +2,7 @@
 //
 // # Files
 //
-//   - The result, and how a file is loaded and loaded again: config.go, reader.go, limits.go
+//   - The result, and how a file is loaded and loaded again: config.go, reader.go, limits.go, variables.go
 //   - The format, single values, and the hints in errors: grammar*.go
 //   - Names in Unicode that people type elsewhere: names.go
 //   - The order of building, and how keys are bound to fields: build.go

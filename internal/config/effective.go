@@ -115,7 +115,9 @@ func (c *Config) shownUse(u rota.Use) rota.Use {
 func (c *Config) shownCheck(check *rota.Check) rota.Check {
 	out := check.Shown()
 	for _, x := range []struct{ is, into *string }{{&check.Data, &out.Data}, {&check.Send, &out.Send}, {&check.SendHex, &out.SendHex}} {
-		if !tells(*x.is) && !slices.Contains(c.varied, text.NewSecret(*x.is, "")) {
+		hasOwnVariable := slices.Contains(c.varied, text.NewSecret(*x.is, ""))
+		hasSecretVariable := len(text.VariablesIn(*x.is)) > 0 // The check in force may come from another node.
+		if !tells(*x.is) && !hasOwnVariable && !hasSecretVariable {
 			*x.into = *x.is
 		}
 	}

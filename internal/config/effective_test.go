@@ -86,7 +86,7 @@ var webhookWithPath = regexp.MustCompile(`(type: webhook, url: "https://[^/"]+)/
 var sameMeaning = cmp.Options{
 	cmp.Transformer("services", state.ServiceList.Services),
 	cmpopts.IgnoreUnexported(Offer{}), cmpopts.IgnoreFields(rota.Spec{}, "Offer"), // of the text, which Effective expands
-	cmpopts.IgnoreFields(Config{}, "Files", "Warnings", "Notes", "Sources", "TextDigest", "WrittenSites", "SiteCountries", "varied"), cmpopts.IgnoreFields(rota.Check{}, "Name"), cmpopts.EquateEmpty(),
+	cmpopts.IgnoreFields(Config{}, "Files", "Warnings", "Notes", "Sources", "TextDigest", "Variables", "SecretTexts", "WrittenSites", "SiteCountries", "varied"), cmpopts.IgnoreFields(rota.Check{}, "Name"), cmpopts.EquateEmpty(),
 	secrets, addresses, cmp.Exporter(func(reflect.Type) bool { return true }),
 }
 

@@ -390,7 +390,7 @@ var reloaded = map[string]string{
 	"reconfigureNameServer": "DNS.Zones DNS.Packed DNS.Earlier DNS.Keys DNS.RateLimit.PerSecond DNS.RateLimit.Slip DNS.ExemptClients DNS.NoCookies DNS.ECS DNS.GeoIP",
 	"a new activeConfig":    "Publishers Keys Ownership.Owner Ownership.Registry Ownership.Prefix Kubernetes TargetFiles Receivers",
 	"read at each use":      "API.ExternalURL Node.ProgramUser Uplink.Checks Uplink.Need Places Commands Offer.Publish Offer.Checks Offer.Networks",
-	"no key that acts":      "DNS.KeyNames Idle IdleChecks WrittenSites SiteCountries Files TextDigest LacksNodeFile Warnings Skipped Notes API.AnonymousActs",
+	"no key that acts":      "DNS.KeyNames Idle IdleChecks WrittenSites SiteCountries Files TextDigest Variables.Hash Variables.Empty SecretTexts LacksNodeFile Warnings Skipped Notes API.AnonymousActs",
 }
 
 // A key that is read only at the start, and that UntilRestart does not know, would seem to be in force after a reload.

@@ -349,6 +349,7 @@ type endpoint struct {
 	ended     chan struct{}
 	failEvery atomic.Int64 // it answers one of this many requests with 503; 0: none
 	asked     atomic.Int64
+	forbidden atomic.Value // a path that it answers with 403
 }
 
 func (w *testNetwork) endpoint(name string) *endpoint {
@@ -374,7 +375,11 @@ func (e *endpoint) listen() error {
 	if err != nil {
 		return err
 	}
-	e.server = &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	e.server = &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if e.forbidden.Load() == r.URL.Path {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
 		if n := e.failEvery.Load(); n > 0 && e.asked.Add(1)%n == 0 {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}

@@ -28,7 +28,7 @@ type attempt struct {
 
 // startAppend appends the event of a step. No other function of a node appends an EventSpec.
 func (k *Keeper) startAppend(ctx context.Context, v *version, s Step, before *state.State) {
-	e := *s.Event
+	e := before.WithSecretTexts(*s.Event, v.Config.SecretTexts)
 	a := attempt{applies: s.Due, before: before}
 	if a.applies {
 		e.Actor = cmp.Or(api.CallerName(v.request.caller), v.Config.Node.Name)

@@ -104,8 +104,8 @@ func (c Current) Differences(st *state.State, zones Zones) []rota.Trouble {
 
 const (
 	differsText = "the configuration file of this node differs from the configuration in force, which was edited on " +
-		"another node, restored, or read by another version of rota: copy that file to this node, or run " +
-		"`rota reload --force` to put this file in force"
+		"another node, restored, or read with other variables or by another version of rota: " +
+		"copy that file to this node, or run `rota reload --force` to put this file in force"
 	editWaitsText = "the configuration file of this node differs from the configuration in force, because it was " +
 		"edited while the node was stopped; the node applies the file as soon as a leader can store it, " +
 		"unless another edit has come first"

@@ -8,6 +8,10 @@
 // a new leader nor the loss of all other nodes brings an older file back. The file of a node that never had others
 // always counts, and so does the file of the replica that holds a Lease.
 //
+// Another value of a ${NAME} is an edit too, but only if the node's file was in force until then, and if no more
+// variables are empty than before. Otherwise a new token would bring an older file back, and a failed lookup of a secret
+// on one node would break the checks of all nodes.
+//
 // A change that a node finds at its start has no known time. It therefore counts only if no other edit has come into
 // force since the node stopped, and the node first fetches the events that it has missed. A forced reload makes any
 // file an edit. Nothing else brings an older file back, not even if all nodes have it: they may all lack the edit.

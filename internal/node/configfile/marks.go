@@ -15,15 +15,31 @@ import (
 
 // Mark has the hashes by which a node recognizes a version of its file. Earlier releases compare the same hashes, so
 // they must not change: an upgrade must not look like an edit.
+//
+// Each hash after Files is empty if it comes from a release without it, or if there is nothing to hash.
 type Mark struct {
-	state.ConfigHashes
-	Records string `json:"records,omitempty"` // see zonesHashes; empty: from a release without it, or no zones
+	Meaning string `json:"meaning"`           // of what decisions depend on, without the node's own name and addresses
+	Files   string `json:"files"`             // of the bytes of the files
+	Marks   string `json:"marks,omitempty"`   // of the marks of services, which Meaning leaves out
+	Quorum  string `json:"quorum,omitempty"`  // the mark of the quorum, which is in no hash
+	Zones   string `json:"zones,omitempty"`   // see zonesHashes
+	Records string `json:"records,omitempty"` // see zonesHashes
+
+	// These are config.Variables. A node stores no hash while its file is not in force.
+	Variables      string `json:"variables,omitempty"`
+	EmptyVariables int    `json:"empty_variables,omitempty"`
 }
 
-// editedSince is state.ConfigHashes.EditedSince, also for an edit that only this release sees.
+// editedSince reports whether somebody has edited the files or their variables. If only the meaning differs, another
+// release reads the same files in another way. That cannot happen to static records, so other records are always an edit.
 func (m Mark) editedSince(had Mark) bool {
-	recordsDiffer := had.Records != "" && m.Records != had.Records
-	return m.EditedSince(had.ConfigHashes) || recordsDiffer
+	changed := func(was, now string) bool { return was != "" && now != was }
+	hasOtherMeaning := m.Meaning != had.Meaning || changed(had.Marks, m.Marks) || changed(had.Quorum, m.Quorum)
+	hasOtherFiles := m.Files != had.Files
+	hasLostValue := m.EmptyVariables > had.EmptyVariables // This is how a failed lookup of a secret looks.
+	hasOtherVariables := changed(had.Variables, m.Variables) && !hasLostValue
+	hasOtherRecords := changed(had.Zones, m.Zones) || changed(had.Records, m.Records)
+	return hasOtherMeaning && (hasOtherFiles || hasOtherVariables) || hasOtherRecords
 }
 
 // Marks is what a node of a cluster remembers about its file. The zero value says that nothing is known, as on a node
@@ -135,6 +151,8 @@ func (h *hasher) markOf(cfg *config.Config) (Mark, error) {
 	var mark Mark
 	mark.Meaning = meaningPrefix + hexSum(meaning)
 	mark.Files = cfg.Sources.Fingerprint()
+	mark.Variables = cfg.Variables.Hash
+	mark.EmptyVariables = cfg.Variables.Empty
 	mark.Marks = hexSum(append(templates, services.Marks[:]...))
 	mark.Quorum = fmt.Sprintf("written=%t", rest.Quorum.Written)
 	mark.Zones, mark.Records = zonesHashes(cfg.DNS)

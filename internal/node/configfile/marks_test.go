@@ -11,6 +11,35 @@ import (
 
 const oneService = "services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2]}}\n"
 
+func TestEditedSince(t *testing.T) {
+	had := Mark{Meaning: "a", Files: "a", Marks: "a", Quorum: "a", Zones: "a", Records: "a", Variables: "a", EmptyVariables: 1}
+	for name, tt := range map[string]struct {
+		change func(had, now *Mark)
+		want   bool
+	}{
+		"nothing":                   {func(_, _ *Mark) {}, false},
+		"a comment":                 {func(_, m *Mark) { m.Files = "b" }, false},
+		"another reading":           {func(_, m *Mark) { m.Meaning = "b" }, false},
+		"an edit":                   {func(_, m *Mark) { m.Meaning, m.Files = "b", "b" }, true},
+		"a written key":             {func(_, m *Mark) { m.Marks, m.Files = "b", "b" }, true},
+		"a written quorum":          {func(_, m *Mark) { m.Quorum, m.Files = "b", "b" }, true},
+		"other zones":               {func(_, m *Mark) { m.Zones = "b" }, true},
+		"other records":             {func(_, m *Mark) { m.Records = "b" }, true},
+		"an upgrade and a comment":  {func(had, _ *Mark) { *had = Mark{Meaning: "a", Files: "b"} }, false},
+		"a new token":               {func(_, m *Mark) { m.Meaning, m.Variables = "b", "b" }, true},
+		"a variable gets a value":   {func(_, m *Mark) { m.Meaning, m.Variables, m.EmptyVariables = "b", "b", 0 }, true},
+		"a variable loses a value":  {func(_, m *Mark) { m.Meaning, m.Variables, m.EmptyVariables = "b", "b", 2 }, false},
+		"a variable of this node":   {func(_, m *Mark) { m.Variables = "b" }, false},
+		"no stored hash of a token": {func(had, m *Mark) { had.Variables, m.Meaning = "", "b" }, false},
+	} {
+		had, now := had, had
+		tt.change(&had, &now)
+		if got := now.editedSince(had); got != tt.want {
+			t.Errorf("%s: edited is %v", name, got)
+		}
+	}
+}
+
 func TestWhatCountsAsAnEdit(t *testing.T) {
 	const frame = "node: {name: n0, site: s0}\ncluster: {election: raft}\n" + ownZone
 	first := parsed(t, frame+oneService)
@@ -20,7 +49,7 @@ func TestWhatCountsAsAnEdit(t *testing.T) {
 	}
 	const meaning = "a8617335be9f336f5c5d6abcfe261d15263449028db622ebb24574416e66c418" // as an earlier release stored it
 	present := Marks{Mark: mark}
-	earlier := Marks{Mark: Mark{ConfigHashes: state.ConfigHashes{Meaning: meaning, Files: mark.Files}}}
+	earlier := Marks{Mark: Mark{Meaning: meaning, Files: mark.Files}}
 	commented := parsed(t, frame+oneService+"# a remark\n")
 	edited := parsed(t, frame+"services: {www.example.test: {endpoints: [192.0.2.1]}}\n")
 	readAnew := *first

@@ -168,6 +168,9 @@ func Next(in Input) Step {
 		return s
 	}
 	s.compare(in)
+	if s.Differs {
+		s.Marks.Variables = "" // Otherwise a new token would put all of an older file in force.
+	}
 	if f.InUse {
 		s.Event = s.upkeepEvent(in)
 	}

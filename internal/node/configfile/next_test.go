@@ -298,3 +298,48 @@ func BenchmarkNextWithoutAChange(b *testing.B) {
 		})
 	}
 }
+
+// Each case starts a node several times, each time with the marks that the previous start has left.
+func TestChangedVariable(t *testing.T) {
+	fileOf := func(endpoint, token string) File {
+		const check = `check: "http://{}/health/${HEALTH_TOKEN}"`
+		text := ownZone + "services: {www.example.test: {endpoints: [" + endpoint + "], " + check + "}}\n"
+		o := config.Options{HostName: "a", Env: func(string) (string, bool) { return token, true }}
+		cfg, err := config.Parse("rota.yaml", []byte(text), build.WithKinds(o))
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := File{Config: cfg, Noticed: noon}
+		if err := new(hasher).markFile(&f, Marks{}); err != nil {
+			t.Fatal(err)
+		}
+		return f
+	}
+	for name, tt := range map[string]struct {
+		inForce string   // the endpoint; this node's file has 192.0.2.1
+		tokens  []string // at each start; the token in force is marigold
+		applies bool     // at the last start
+	}{
+		"the same token":             {"192.0.2.1", []string{"marigold"}, false},
+		"a new token":                {"192.0.2.1", []string{"marigold", "primrose"}, true},
+		"an empty token":             {"192.0.2.1", []string{"marigold", ""}, false},
+		"the token is back":          {"192.0.2.1", []string{"marigold", "", "marigold"}, false},
+		"a new token after that":     {"192.0.2.1", []string{"marigold", "", "marigold", "primrose"}, true},
+		"another token at each time": {"192.0.2.1", []string{"primrose", "primrose", "primrose"}, false},
+		"a new token, an older file": {"192.0.2.2", []string{"marigold", "primrose"}, false},
+	} {
+		st := stateOf(t, fileOf(tt.inForce, "marigold"), true)
+		var last Step
+		for _, token := range tt.tokens {
+			if last.Due {
+				t.Errorf("%s: an earlier start has applied the file", name)
+			}
+			in := inputFor(t, fileOf("192.0.2.1", token))
+			in.State, in.Marks = st, last.Marks
+			last = Next(in)
+		}
+		if last.Due != tt.applies {
+			t.Errorf("%s: %s", name, describe(last))
+		}
+	}
+}

@@ -12,7 +12,7 @@ import (
 
 // This file only serves data directories in which an earlier release has stored the configuration, or its marks.
 
-// meaningPrefix tells the present kind of state.ConfigHashes.Meaning from that of earlier releases.
+// meaningPrefix tells the present kind of Mark.Meaning from that of earlier releases.
 const meaningPrefix = "2:"
 
 // hasEarlierMeaning reports whether an earlier release has stored the marks, with another kind of hash.
@@ -20,7 +20,7 @@ func (m Marks) hasEarlierMeaning() bool {
 	return m.known() && !strings.HasPrefix(m.Meaning, meaningPrefix)
 }
 
-// earlierMeaning returns state.ConfigHashes.Meaning as earlier releases stored it.
+// earlierMeaning returns Mark.Meaning as earlier releases stored it.
 func earlierMeaning(cfg *config.Config) (string, error) {
 	rest, services := SpecOf(cfg)
 	rest.Vantages = nil

@@ -14,7 +14,7 @@ import (
 // Earlier releases made other records from some zones (see config.DNS.Earlier), and stored data may still have those
 // records and their hashes. This file keeps that difference from looking like an edit.
 
-// zonesHashes returns state.ConfigHashes.Zones and Mark.Records. The first is that of the zones as earlier releases read them, because those
+// zonesHashes returns Mark.Zones and Mark.Records. The first is that of the zones as earlier releases read them, because those
 // compare it, too: an upgrade is not an edit.
 func zonesHashes(d *config.DNS) (earlier, present string) {
 	if d == nil {

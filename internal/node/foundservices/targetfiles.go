@@ -44,7 +44,8 @@ func (ds *Sources) readTargetFiles(ctx context.Context, from rota.FileSource, ap
 		}
 		var err error
 		for i := 0; i < len(changes) && err == nil; i++ {
-			_, err = ds.o.Raft.Append(ctx, state.Event{Kind: state.EventDiscover, Actor: ds.o.Name, Discovered: &changes[i]})
+			e := state.Event{Kind: state.EventDiscover, Actor: ds.o.Name, Discovered: &changes[i]}
+			_, err = ds.o.Raft.Append(ctx, st.WithSecretTexts(e, ds.o.Current().File.Config.SecretTexts))
 		}
 		if err != nil && !errors.Is(err, state.ErrFrozen) {
 			troubles = append(troubles, "not applied yet: "+err.Error())

@@ -37,6 +37,7 @@ func (r *Record) Compact(s *state.State) {
 		r.Event.Backup, r.Event.Spec, r.Event.Overrides, r.Event.Frozen = nil, new(b.Spec), slices.Concat(b.Overrides, b.Weaker), b.Frozen
 	}
 	r.Following, r.Event.Following = len(r.Event.Following), nil
+	r.Event.SecretTexts = nil
 	r.Event.Added = state.WithoutTexts(r.Event.Added)
 	if !r.HasLongLists() {
 		return

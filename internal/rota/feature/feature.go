@@ -12,5 +12,8 @@ package feature
 // Feature is a rule that nodes follow only if all of them know it. Its value is the first format that has it.
 type Feature int
 
+// EventsCarrySecretTexts lets events and snapshots say which parts of checks came from secret variables.
+const EventsCarrySecretTexts Feature = 15
+
 // In reports whether a format has the feature.
 func (f Feature) In(format int) bool { return format >= int(f) }

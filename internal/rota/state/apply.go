@@ -200,7 +200,10 @@ func (t *transaction) apply(e Event) error {
 	case EventAuthority:
 		return t.state.members.applyAuthority(e.Authority, t.now)
 	case EventDiscover:
-		return t.discover(e.Discovered)
+		if err := t.discover(e.Discovered); err != nil {
+			return err
+		}
+		t.keepSecretTexts(e.Discovered.Source, e.SecretTexts)
 	case EventService:
 		return t.changeAdded(e)
 	case EventDNSSEC:

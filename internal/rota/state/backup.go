@@ -59,6 +59,7 @@ func (t *transaction) restore(e Event) error {
 		return err
 	}
 	s.lastOrders = present.lastOrders
+	s.secretTexts = present.secretTexts.afterRestore(snap.SecretTexts)
 	joinSelections(s, present, &snap)
 	joinRecordsLeft(s, t)
 	s.serials = present.serials.afterRestore(&snap, t.now)

@@ -24,9 +24,11 @@ func (t *transaction) configure(e Event) error {
 			return err
 		}
 		t.state.lacksMarks = false
+		t.keepSecretTexts(sourceIsConfiguration, e.SecretTexts)
 		return t.applyConfiguration(edited)
 	case e.Spec != nil:
 		t.state.lacksMarks = false
+		t.keepSecretTexts(sourceIsConfiguration, e.SecretTexts)
 		return t.applySpec(*e.Spec)
 	case e.Zones == nil:
 		return errors.New("holds no spec")
@@ -299,23 +301,6 @@ func (c *Catalog) Validate(rest rota.Spec, services ServiceList) error {
 	before.found, before.hosts, before.added = nil, nil, AddedList{} // only the configuration is compared
 	_, err := defineAll(&before, configuration{spec: rest, configured: services.list}, nil, nil)
 	return err
-}
-
-// ConfigHashes identifies a version of the configuration. Meaning is a hash of what decisions depend on, without the node's own name and
-// addresses. Files is a hash of the files. Nodes store it on disk.
-type ConfigHashes struct {
-	Meaning string `json:"meaning"`
-	Files   string `json:"files"`
-	Marks   string `json:"marks,omitempty"`  // a hash of the marks of services, which are not in Meaning; empty: from a version without them
-	Quorum  string `json:"quorum,omitempty"` // the mark of the quorum, which is in no hash; empty: from a version without it
-	Zones   string `json:"zones,omitempty"`  // a hash of the static records; empty: from a version without it, or there are none
-}
-
-// EditedSince reports whether somebody edited the files since had. Then both hashes differ. If only Meaning differs, a newer version of rota
-// reads the same files in another way. All versions read static records alike, so other ones are an edit, also if they come from a variable.
-func (m ConfigHashes) EditedSince(had ConfigHashes) bool {
-	changed := func(was, now string) bool { return was != "" && now != was }
-	return (m.Meaning != had.Meaning || changed(had.Marks, m.Marks) || changed(had.Quorum, m.Quorum)) && m.Files != had.Files || changed(had.Zones, m.Zones)
 }
 
 // NeverHadOtherNodes reports whether the cluster has one member and never had another. Then no other configuration file can be newer.

@@ -9,7 +9,7 @@
 //
 //   - The state and its events: state.go, event.go, apply.go
 //   - From health to answers and records: health*.go, load.go, decide.go, records.go, withoutleader*.go
-//   - The configuration, and the catalog of services and targets: config.go, catalog*.go, targets.go, packed.go
+//   - The configuration, and the catalog of services and targets: config.go, catalog*.go, targets.go, packed.go, secrettexts.go
 //   - Other sources of services and addresses: apiservices.go, discover.go, register*.go, hostnames.go
 //   - What people decide: override*.go, maintenance*.go, failback*.go, shift.go, freeze*.go, lateorders.go, patterns.go
 //   - rota's own name server: zones*.go, dynamicupdates.go

@@ -89,6 +89,8 @@ type Event struct {
 
 	Following []Event `json:"following,omitempty" hidden:"true"` // later orders of the same node, which take effect with this one; no Record has them
 
+	SecretTexts text.SecretTexts `json:"secret_texts,omitempty" hidden:"true"` // of spec and discover; no Record has them
+
 	Backup *Snapshot `json:"backup,omitempty" hidden:"true"` // of restore, in place of its other fields; no Record has it
 
 	Registrations []rota.Registration `json:"registrations,omitempty"` // of register, deregister and restore

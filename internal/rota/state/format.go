@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // Format returns the format that the latest leader has announced. In stored data it may be below rota.OldestFormat, but
@@ -14,6 +15,9 @@ func (s *State) Format() int { return max(s.lead.Format, 1) }
 // Format returns the oldest supported format that has everything in the event. See the package feature.
 func (e *Event) Format() int {
 	format := rota.OldestFormat
+	if e.hasSecretTexts() {
+		format = int(feature.EventsCarrySecretTexts)
+	}
 	for i := range e.Following { // They are applied with this event.
 		format = max(format, e.Following[i].Format())
 	}

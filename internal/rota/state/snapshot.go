@@ -61,6 +61,8 @@ type Snapshot struct {
 	Resolved      []rota.ResolvedName `json:"resolved,omitempty"`
 	Balances      []rota.Balance      `json:"balances,omitempty"`
 	LeasesSince   time.Time           `json:"revived,omitzero"` // as in Hosts
+
+	SecretTexts SecretTextsBySource `json:"secret_texts,omitempty"`
 }
 
 // Trial has the checks of a service that none of its endpoints has passed yet.
@@ -113,6 +115,7 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	out.Ended, out.LacksMarks, out.Updates = s.overrides.ended, s.lacksMarks, s.updates
 	out.Unmanaged, out.Signed = s.publishing.unmanaged, s.signed
 	out.Inputs, out.SharedZones = s.inputs, s.zones
+	out.SecretTexts = s.secretTexts
 	for _, n := range sortedKeys(s.load.balances) {
 		out.Balances = append(out.Balances, *immutable.Value(s.load.balances, n))
 	}
@@ -243,13 +246,14 @@ func (r *Restorer) restore(snap *Snapshot) (*State, error) {
 	s := &State{
 		index: snap.Index, at: snap.At, lead: snap.Lead, seen: snap.Seen, told: snap.Told, signed: snap.Signed,
 		spec: c, specIndex: snap.SpecIndex, lacksMarks: snap.LacksMarks, inputs: snap.Inputs, resolved: snap.Resolved, zones: snap.SharedZones,
-		hosts:      Hosts{all: hosts, claims: claimsOf(hosts), templates: c.spec.Registers, leasesSince: snap.LeasesSince},
-		health:     Health{verdicts: c.restoreVerdicts(r.verdicts), freeze: snap.Frozen, frozenVerdicts: c.restoreVerdicts(r.frozen)},
-		updates:    snap.Updates,
-		overrides:  overrideSet{ended: snap.Ended},
-		members:    Members{nodes: snap.Nodes, removed: snap.Removed, keys: snap.Keys, joins: snap.Joins, authority: snap.Authority, recoveries: snap.Recoveries},
-		serials:    serials{latest: snap.Serial, others: cmp.Or(snap.OtherZones, snap.Serial)},
-		publishing: Publishing{instructed: snap.Instructed, leftovers: snap.Leftovers, unmanaged: snap.Unmanaged},
+		secretTexts: snap.SecretTexts,
+		hosts:       Hosts{all: hosts, claims: claimsOf(hosts), templates: c.spec.Registers, leasesSince: snap.LeasesSince},
+		health:      Health{verdicts: c.restoreVerdicts(r.verdicts), freeze: snap.Frozen, frozenVerdicts: c.restoreVerdicts(r.frozen)},
+		updates:     snap.Updates,
+		overrides:   overrideSet{ended: snap.Ended},
+		members:     Members{nodes: snap.Nodes, removed: snap.Removed, keys: snap.Keys, joins: snap.Joins, authority: snap.Authority, recoveries: snap.Recoveries},
+		serials:     serials{latest: snap.Serial, others: cmp.Or(snap.OtherZones, snap.Serial)},
+		publishing:  Publishing{instructed: snap.Instructed, leftovers: snap.Leftovers, unmanaged: snap.Unmanaged},
 	}
 	for _, z := range snap.Zones {
 		immutable.Put(&s.serials.zones, z.Zone, z.Serial)

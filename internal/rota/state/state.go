@@ -27,6 +27,8 @@ type State struct {
 	inputs     SourceInputs
 	resolved   rota.ResolvedNames
 
+	secretTexts SecretTextsBySource
+
 	health     Health
 	overrides  overrideSet
 	shifts     immutable.Map[rota.Name, *rota.ClientShift] // the running or last shift of each service

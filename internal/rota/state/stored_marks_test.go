@@ -126,14 +126,6 @@ func TestQuorumIsMarkedAfterAnUpgrade(t *testing.T) {
 	}
 }
 
-func TestWritingTheQuorumIsAnEdit(t *testing.T) {
-	for had, want := range map[string]bool{"": false, "written=true": false, "written=false": true} {
-		if got := (state.ConfigHashes{Files: "new", Quorum: "written=true"}).EditedSince(state.ConfigHashes{Files: "old", Quorum: had}); got != want {
-			t.Errorf("after %q: edited %v", had, got)
-		}
-	}
-}
-
 // The first release let no drained endpoint serve if all others were down, so a new decision would change its answer.
 func TestMarkOfTheQuorumChangesNoAnswer(t *testing.T) {
 	w := afterStory(t, "service www.example.org 192.0.2.1 192.0.2.2; load; verdict all up; drain www.example.org/192.0.2.2 1h work")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // WalkAll is Walk or WalkSteered with services of a source, static records, planned maintenance and shares by load.
@@ -27,10 +28,11 @@ func WalkAll(t *rapid.T, visit func(*state.State)) {
 				found[i].Name = "found-" + found[i].Name
 			}
 			*e = state.Event{Kind: state.EventDiscover, Discovered: &rota.Discovered{Source: "targets", Services: found}}
+			*e = s.WithSecretTexts(*e, text.SecretTexts{"/found/marigold": {"marigold"}})
 		case 13:
-			text := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "static records")
+			records := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "static records")
 			*e = state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: []rota.StaticZone{
-				{Name: "example.org.", Hash: text, Records: []byte(text), Transferred: text == "a"},
+				{Name: "example.org.", Hash: records, Records: []byte(records), Transferred: records == "a"},
 			}}}
 		case 14:
 			shares := []rota.LoadShare{{Address: rapid.SampledFrom(pool).Draw(t, "busy"), Permille: 500}}

@@ -1,6 +1,7 @@
 package text
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"sync"
@@ -42,6 +43,20 @@ func RememberText(whole string, variables ...string) {
 		}
 	}
 	known.byText[strings.Clone(key)] = values
+}
+
+// SecretTexts has, for texts of checks, the values that each text got from variables with a secret's name. It goes with
+// the checks to other processes, whose variables may have other values. No decision may depend on it.
+type SecretTexts map[string][]string
+
+// UnmarshalJSON also remembers the texts. A process thus hides the values before it can show the checks that came with
+// them, whether they came in an event, in a snapshot or with an agent's targets.
+func (s *SecretTexts) UnmarshalJSON(encoded []byte) error {
+	err := json.Unmarshal(encoded, (*map[string][]string)(s))
+	for whole, values := range *s {
+		RememberText(whole, values...)
+	}
+	return err
 }
 
 // rememberedVariables returns the values that a text got from variables, and whether RememberText has seen the text.
