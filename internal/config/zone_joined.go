@@ -17,8 +17,13 @@ func (b *zoneBuilder) reportLostRecords(z *zone, n *syntax.Node) bool {
 		b.warnOfSkipped(n.At, "set the variable, or remove records",
 			"zone "+z.Name.Short()+": records is empty, because the variable "+n.EmptyVariable+" is empty")
 	}
+	var before joinedEntry
 	for joint := range n.Joints() {
-		if !endsEntry(joint.Before) || !isEntry(joint.Line) {
+		if joint.IsFirst {
+			before = joinedEntry{}
+		}
+		before.add(joint.Previous)
+		if !before.isComplete() || !isEntry(joint.Line) {
 			continue
 		}
 		const hint = "write `records: |`, and the records below it"
@@ -37,22 +42,6 @@ func (b *zoneBuilder) reportLostRecords(z *zone, n *syntax.Node) bool {
 func (in *input) warnOfSkipped(at syntax.Place, hint, message string) {
 	in.Warn(at, hint, "%s", message)
 	in.skipped = append(in.skipped, at.ProblemWithoutLines(message, hint))
-}
-
-// endsEntry reports whether a text needs no continuation. The next line may complete an owner without a type, or an
-// open quote, even if that line looks like a record.
-func endsEntry(text string) bool {
-	if len(text) > maxZoneEntry { // it is refused for its length
-		return false
-	}
-	for e := range zonelex.Entries(text) {
-		if e.Blank || zoneread.IsDirective(e) {
-			return true
-		}
-		_, err := (&zoneread.Reader{Origin: "."}).Split(e.Words(), true)
-		return e.Unmatched == 0 && err == nil
-	}
-	return false
 }
 
 // isEntry reports whether a line is a directive or a record by itself, with or without an owner. The data of a record

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -32,6 +33,9 @@ func TestJoinedRecords(t *testing.T) {
 		{"single quotes", "'a TXT \"it''s\"\nmail A 192.0.2.25' # comment", 8},
 		{"double quotes", `"a TXT \"x\"` + "\n" + `b TXT \"y\""`, 8},
 		{"after a kept break", ">\na TXT x\n\nb TXT y\nc TXT z", 11},
+		{"after a long record", ">\na TXT (\nb TXT x\n)\nc TXT z", 11},
+		{"after a parenthesis without words", ">\n(\na TXT x )\nb TXT y", 10},
+		{"after an open record and a kept break", ">\na TXT (\nx\n\nb TXT y\nc TXT z", 12},
 
 		{"literal block", "|\na TXT x\nmail A 192.0.2.25", 0},
 		{"one line", "a TXT x", 0},
@@ -59,6 +63,73 @@ func TestJoinedRecords(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// zonesOnOneLine returns YAML whose first line has all zones. The last zone has the given value of records.
+func zonesOnOneLine(zones int, last string) string {
+	var text strings.Builder
+	text.WriteString("{services: {www.example.org: {endpoints: [192.0.2.1], check: 'tcp://{}:80'}}, dns: {zones: {")
+	for n := range zones - 1 {
+		fmt.Fprintf(&text, `z%d.example: {ns: [ns.example.net], records: "a TXT \"é\"\nb TXT %s"}, `, n, strings.Repeat("x", 200))
+	}
+	return text.String() + "example.org: {ns: [ns.example.net], records: " + last + "}}}}\n"
+}
+
+func TestJoinedRecordsAtTheEndOfALongLine(t *testing.T) {
+	o := options(tree{})
+	o.IsEdit = true
+	_, err := Parse("rota.yaml", []byte(zonesOnOneLine(20, "'a TXT x\n  mail A 192.0.2.25'")), o)
+	if want := "rota.yaml:2:3: zone example.org: YAML joins"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	if _, err := Parse("rota.yaml", []byte(zonesOnOneLine(20, "'a 60\n  IN TXT x'")), o); err != nil {
+		t.Error(err)
+	}
+}
+
+// largeRecords has configurations in which the search for joined lines could read the same text again and again.
+var largeRecords = map[string]func(size int) string{
+	"zones on one line": func(size int) string { return zonesOnOneLine(size/10, "a TXT x") },
+	"a long record":     foldedRecords("a TXT", `"x"`),
+	"an open quote":     foldedRecords(`a TXT "`, "b A 192.0.2.1"),
+	"open parentheses":  foldedRecords("a TXT (", `b TXT ("x")`),
+	"only TTLs":         foldedRecords("a", "60"),
+}
+
+func foldedRecords(first, repeated string) func(lines int) string {
+	return func(lines int) string { return withRecords(">\n" + first + strings.Repeat("\n"+repeated, lines)) }
+}
+
+// The allocated memory stands for the work, because it does not depend on the speed of the machine.
+func TestSearchForJoinedRecordsIsLinear(t *testing.T) {
+	allocated := func(text string) uint64 {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, _ = Parse("rota.yaml", []byte(text), options(tree{}))
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	for name, text := range largeRecords {
+		allocated(text(10)) // fills the caches of the first use
+		if small, large := allocated(text(400)), allocated(text(4000)); large > 20*small {
+			t.Errorf("%s: ten times the size needs %d bytes instead of %d", name, large, small)
+		}
+	}
+}
+
+func BenchmarkJoinedRecords(b *testing.B) {
+	for name, text := range largeRecords {
+		for _, size := range []int{10_000, 100_000} {
+			b.Run(fmt.Sprint(name, "/", size), func(b *testing.B) {
+				content := []byte(text(size))
+				b.SetBytes(int64(len(content)))
+				b.ReportAllocs()
+				for b.Loop() {
+					_, _ = Parse("rota.yaml", content, options(tree{}))
+				}
+			})
+		}
 	}
 }
 

@@ -12,6 +12,9 @@ type File struct {
 	Text  string
 	lines []int32 // offsets at which lines start
 
+	// For each long line, the offsets in that line after every columnsPerMark characters. See lineFrom.
+	marks map[int][]int32
+
 	services lineRange // lines that are read in parts
 
 	// Where position was asked for last: it is asked in order, and a file may be one line of megabytes.
@@ -21,14 +24,51 @@ type File struct {
 // NewFile returns a file with this text, which it does not check.
 func NewFile(name, text string) *File {
 	s := &File{Name: name, Text: text, lines: make([]int32, 1, strings.Count(text, "\n")+1)}
-	for at := 0; ; {
-		n := strings.IndexByte(text[at:], '\n')
-		if n < 0 {
-			return s
+	end := 0
+	for line := range strings.Lines(text) {
+		if len(line) > columnsPerMark {
+			s.markColumns(len(s.lines), line)
 		}
-		at += n + 1
-		s.lines = append(s.lines, int32(at))
+		end += len(line)
+		if strings.HasSuffix(line, "\n") {
+			s.lines = append(s.lines, int32(end))
+		}
 	}
+	return s
+}
+
+// columnsPerMark is how many characters lineFrom has to count at most.
+const columnsPerMark = 1024
+
+// markColumns stores the marks of line n.
+func (f *File) markColumns(n int, line string) {
+	if f.marks == nil {
+		f.marks = map[int][]int32{}
+	}
+	characters := 0
+	for offset := range strings.TrimRight(line, "\r\n") {
+		if characters > 0 && characters%columnsPerMark == 0 {
+			f.marks[n] = append(f.marks[n], int32(offset))
+		}
+		characters++
+	}
+}
+
+// lineFrom returns line n from a column on. Columns count characters, not bytes. The count begins at the nearest mark,
+// because a file may be one line with thousands of values.
+func (f *File) lineFrom(n, column int) string {
+	text, skip := f.Line(n), column-1
+	if passed := min(skip/columnsPerMark, len(f.marks[n])); passed > 0 {
+		text = text[f.marks[n][passed-1]:]
+		skip -= passed * columnsPerMark
+	}
+	for offset := range text {
+		if skip == 0 {
+			return text[offset:]
+		}
+		skip--
+	}
+	return ""
 }
 
 // Line returns line n, from 1, without its end; "" when there is none.

@@ -32,34 +32,45 @@ func foldingOf(y *yaml.Node) folding {
 	return f
 }
 
-// take returns the part of a line that belongs to the scalar, and counts it.
+// take returns the part of a line that belongs to the scalar, and counts it. It reads no further than that part,
+// because the line may hold the whole file.
 func (f *folding) take(line string) string {
-	switch f.quote {
-	case '"':
-		line = commonEscapes.Replace(line)
-	case '\'':
-		line = strings.ReplaceAll(line, "''", "'")
-	}
-	for i := range len(line) {
-		if f.visible == 0 {
-			return line[:i]
-		}
-		if line[i] > ' ' {
+	var taken strings.Builder
+	for line != "" && f.visible > 0 {
+		value, size := f.firstByte(line)
+		if value > " " {
 			f.visible--
 		}
+		taken.WriteString(value)
+		line = line[size:]
 	}
-	return line
+	return taken.String()
 }
 
-// commonEscapes only approximates other escapes. They are longer than their values, so no line after the scalar is
-// taken for a part of it.
-var commonEscapes = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\n`, "\n", `\t`, "\t", `\`, "")
+// firstByte returns the value of the byte or the escape that begins a text, and the number of bytes that it takes.
+// Rare escapes only lose their backslash. They are longer than their values, so no line after the scalar is taken for
+// a part of it.
+func (f *folding) firstByte(text string) (value string, size int) {
+	switch {
+	case f.quote == '\'' && strings.HasPrefix(text, "''"):
+		return "'", 2
+	case f.quote != '"' || text[0] != '\\':
+		return text[:1], 1
+	}
+	if value, isCommon := commonEscapes[text[:min(2, len(text))]]; isCommon {
+		return value, 2
+	}
+	return "", 1
+}
+
+var commonEscapes = map[string]string{`\\`: `\`, `\"`: `"`, `\n`: "\n", `\t`: "\t"}
 
 // Joint is a line that YAML has appended to the line before it (YAML 1.2, §6.5).
 type Joint struct {
-	At     Place
-	Before string // the text since the last line break that YAML has kept
-	Line   string // without its indentation
+	At       Place
+	Line     string // without its indentation, and up to a line break that YAML keeps
+	Previous string // the line before it, from the last line break that YAML keeps
+	IsFirst  bool   // Previous is not appended to an earlier line
 }
 
 // Joints yields the lines of a scalar that YAML has joined, with their variables as they are written. Only a block after
@@ -70,15 +81,11 @@ func (n *Node) Joints() iter.Seq[Joint] {
 		if file == nil || rest.visible == 0 {
 			return
 		}
-		var before strings.Builder
+		previous, isFirst := "", true
 		add := func(line string) {
-			if end := strings.LastIndexByte(line, '\n'); end >= 0 {
-				before.Reset()
-				line = line[end+1:]
-			}
-			if line != "" {
-				before.WriteString(line + " ")
-			}
+			lastBreak := strings.LastIndexByte(line, '\n')
+			isFirst = previous == "" || lastBreak >= 0
+			previous = line[lastBreak+1:]
 		}
 		if !n.Block {
 			add(rest.take(n.firstLine()))
@@ -91,11 +98,11 @@ func (n *Node) Joints() iter.Seq[Joint] {
 				margin = at.Column
 			}
 			if keepsBreaks := line == "" || n.Block && at.Column > margin; keepsBreaks {
-				before.Reset()
+				previous = ""
 				continue
 			}
 			first, _, _ := strings.Cut(line, "\n")
-			if before.Len() > 0 && first != "" && !yield(Joint{at, before.String(), first}) {
+			if previous != "" && first != "" && !yield(Joint{At: at, Line: first, Previous: previous, IsFirst: isFirst}) {
 				return
 			}
 			add(line)
@@ -105,8 +112,7 @@ func (n *Node) Joints() iter.Seq[Joint] {
 
 // firstLine returns the text of a scalar in the line where it begins, without its anchor and its opening quote.
 func (n *Node) firstLine() string {
-	line := []rune(n.At.File.Line(n.At.Line))
-	text := string(line[min(n.At.Column-1, len(line)):])
+	text := n.At.File.lineFrom(n.At.Line, n.At.Column)
 	if strings.HasPrefix(text, "&") {
 		_, text, _ = strings.Cut(text, " ")
 	}
