@@ -107,7 +107,8 @@ func probeHTTP(ctx context.Context, r *run) finding {
 	}
 	asksBothPorts := r.plan.once || r.page.mayBeOutdated()
 	if r.page.isNext && !asksBothPorts {
-		if f, hasFinding := r.probePage(ctx, p); hasFinding {
+		f, hasFinding := r.probePage(ctx, p)
+		if hasFinding || r.page.inBackground { // a background request never asks port 80
 			return f
 		}
 	}

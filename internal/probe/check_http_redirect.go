@@ -20,7 +20,8 @@ import (
 // that clients do not have: a firewall, a private CA, a rate limit, a short timeout. Only the signs of a dead or hung
 // application therefore fail the check.
 //
-// This file has the whole rule. docs/reference/checks.md shows it as a table, and DESIGN.md gives the reasons.
+// This file and check_http_redirect_background.go have the whole rule. docs/reference/checks.md describes it, and
+// DESIGN.md gives the reasons.
 
 const (
 	// uncountedSilences is how often in a row a quick page may stay silent before that counts as a failure. These
@@ -70,7 +71,8 @@ type pageJob struct {
 	pageState
 	path string // empty: the check's own path
 
-	answersElsewhere bool // the page is silent here, and has lately answered at another address
+	hangs        bool // the page is silent, and another address or a background request shows that it is not just slow
+	inBackground bool // this is a background request, and not a probe
 }
 
 // mayBeOutdated reports whether the probe must ask port 80 for the path again. A deploy may have moved the redirect from
@@ -135,7 +137,8 @@ func (e *entry) isWorking() bool {
 
 // pageJobFor returns what the next probe of e knows about the page.
 func (s *scheduler) pageJobFor(e *entry) pageJob {
-	page := pageJob{pageState: e.page, path: s.pagePaths[e.id()], answersElsewhere: s.answersElsewhere(e)}
+	page := pageJob{pageState: e.page, path: s.pagePaths[e.id()]}
+	page.hangs = s.answersElsewhere(e) || s.hangsInBackground(e)
 	mustPause := func(pause time.Duration) bool {
 		return s.limited.has(s.list.addresses.at(int(e.place)), s.now(), pause)
 	}
@@ -200,6 +203,9 @@ func (s *scheduler) applyRedirect(e *entry, t *Trace, o rota.Observation) (_ rot
 	hasTriedPage := e.successes > 0 || e.page.skips > 0 // since the last failure
 	e.page = e.page.after(t.page, o.Status, t.redirectsToPage)
 	s.notePageTimes(e, t)
+	if t.page == pageSilent && e.page.isQuick {
+		s.background.add(e.id())
+	}
 	if sawOnlyRedirect && !hasTriedPage && e.opinion.Status != rota.Up {
 		return notCounted(o, "rota asks for the https page first"), true
 	}
@@ -366,7 +372,7 @@ func (r *run) judgeSilentPage() finding {
 	switch {
 	case r.page.isQuick && r.page.silences < uncountedSilences:
 		return unknown(rota.ClassTimeout, silent+": not counted, the page may be slow for a moment", timeout)
-	case r.page.answersElsewhere:
+	case r.page.hangs:
 		return down(rota.ClassTimeout, silent, timeout)
 	}
 	return up(silent+", but the page may just be slow", timeout)

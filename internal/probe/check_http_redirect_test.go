@@ -66,7 +66,7 @@ func newRedirectingProxies(t *testing.T) *redirectingProxies {
 			t.Cleanup(func() {
 				process.Kill()
 				listener.Close()
-				time.Sleep(time.Minute) // lets the handlers end
+				time.Sleep(2 * time.Minute) // lets the handlers end
 			})
 		}
 	}
@@ -147,6 +147,8 @@ func plainCheck(host string) rota.Check {
 
 // probeScript probes one target until it has caused a number of events. The replies of each port are used in order, and
 // the last reply is repeated. An event is the port of a connection, or a vote that has changed before that connection.
+//
+// The target gets no background requests, as if other targets had taken them all. So each connection is from a probe.
 func probeScript(t *testing.T, check rota.Check, port80, port443 string, count int) (events []string, at []time.Duration) {
 	w := newRedirectingProxies(t)
 	p, target := New(Options{Network: w}), rota.NewTarget(mainProxy, check)
@@ -163,6 +165,7 @@ func probeScript(t *testing.T, check rota.Check, port80, port443 string, count i
 	}
 	w.reply = func(*http.Request) string { return reply }
 	w.onDial = func(to netip.AddrPort) string {
+		p.post(func(s *scheduler) { s.background.open = maxBackgroundRequests })
 		if o := p.Report().Opinion(target.ID); o != nil && o.Status != vote {
 			vote = o.Status
 			add(vote.String())
@@ -237,7 +240,7 @@ func TestProbesBehindARedirect(t *testing.T) {
 	}
 }
 
-// A page that is silent at one server fails only while the other server still sends the page in time.
+// A page that is too slow for the probes fails only while the other server still sends the page in time.
 func TestSilentPageIsComparedWithOtherServers(t *testing.T) {
 	type phase struct {
 		main, standby string // the replies of their pages
@@ -254,7 +257,7 @@ func TestSilentPageIsComparedWithOtherServers(t *testing.T) {
 			{"silent", "200", 55 * time.Second, "down up"}, {"silent", "200", aWhile, "down up"}, {"200", "200", aWhile, "up up"},
 		}, false},
 		"all servers are slow":  {"www", []phase{{"200/4s", "200/4s", aWhile, "up up"}}, true},
-		"another name is quick": {"shop", []phase{{"silent", "200", aWhile, "up up"}}, true},
+		"another name is quick": {"shop", []phase{{"200/20s", "200", aWhile, "up up"}}, true},
 		"a slow standby replaces a dead server": {"www", []phase{
 			{"200", "200/4s", aWhile, "up down"}, {"200/4s", "200/4s", aWhile, "up down"}, {"502", "200/4s", aWhile, "down up"},
 		}, false},
@@ -265,10 +268,13 @@ func TestSilentPageIsComparedWithOtherServers(t *testing.T) {
 			{"silent", "200", aWhile, "down up"}, {"silent", "429", aWhile, "down up"},
 		}, false},
 		"the load silences the standby, and then it dies": {"www", []phase{
-			{"silent", "200", aWhile, "down up"}, {"silent", "200/7s", aWhile, "down up"}, {"silent", "502", aWhile, "up down"},
+			{"200/20s", "200", aWhile, "down up"}, {"200/20s", "200/7s", aWhile, "down up"}, {"200/20s", "502", aWhile, "up down"},
 		}, false},
 		"only one server recovers": {"www", []phase{
-			{"silent", "silent", aWhile, "up up"}, {"silent", "200", aWhile, "down up"},
+			{"200/20s", "200/20s", aWhile, "up up"}, {"200/20s", "200", aWhile, "down up"},
+		}, false},
+		"all servers hang, and one recovers": {"www", []phase{
+			{"silent", "silent", aWhile, "down down"}, {"silent", "200", aWhile, "down up"},
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -349,7 +355,7 @@ func TestQuickPageBeforeTheSilenceDoesNotCount(t *testing.T) {
 		w.change(func() {
 			w.reply = redirectTo(func(*http.Request) string {
 				if isSlow {
-					return "silent"
+					return "200/20s"
 				}
 				isSlow = true
 				return "200"

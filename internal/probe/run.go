@@ -100,9 +100,9 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 	case err != nil:
 		f = unknown(rota.ClassPermission, "%v", err)
 	case loop != nil:
-		f = r.runCheck(loop.withTimeout(plan.check.Timeout))
+		f = r.runCheck(loop.withTimeout(j.timeLimit()))
 	default:
-		ctx, cancel := context.WithTimeout(parent, plan.check.Timeout)
+		ctx, cancel := context.WithTimeout(parent, j.timeLimit())
 		f = r.runCheck(ctx)
 		cancel()
 	}
@@ -113,8 +113,8 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 		end = r.now()
 	}
 	took := end.Sub(t.Started)
-	if f.status == rota.Down && took-r.waited > plan.check.Timeout+maxOverrun {
-		f = unknown(rota.ClassResource, "this process was delayed: a probe limited to %v took %v", plan.check.Timeout, took.Round(100*time.Millisecond))
+	if f.status == rota.Down && j.wasDelayed(took-r.waited) {
+		f = unknown(rota.ClassResource, "this process was delayed: a probe limited to %v took %v", j.timeLimit(), took.Round(100*time.Millisecond))
 	}
 	t.Observation = rota.Observation{
 		Status: f.status, Class: f.class, Cause: f.cause, Reason: f.reason, Sure: f.sure, Weight: f.weight, At: end, Took: took,
@@ -160,6 +160,17 @@ func (r *run) runCheck(ctx context.Context) (f finding) {
 // maxOverrun is how long after its deadline a failed probe may end and still count. If it ends later, this process was
 // stopped or had no processor time, and the failure says nothing about the target.
 const maxOverrun = 500 * time.Millisecond
+
+// timeLimit returns the time from the start of the job to its deadline.
+func (j job) timeLimit() time.Duration {
+	if j.page.inBackground {
+		return j.plan.check.Timeout + backgroundWait
+	}
+	return j.plan.check.Timeout
+}
+
+// wasDelayed reports whether the job has ended more than maxOverrun after its deadline.
+func (j job) wasDelayed(took time.Duration) bool { return took > j.timeLimit()+maxOverrun }
 
 // dialable returns an IPv4-mapped IPv6 address (RFC 4291 §2.5.5.2) as IPv4.
 func dialable(addr netip.Addr) netip.Addr { return addr.Unmap() }

@@ -71,6 +71,7 @@ type scheduler struct {
 	limited           limitedAddresses
 	pagePaths         map[rota.TargetID]string       // only of the few targets whose page is not the check's own path
 	firstSilences     map[rota.TargetID]coarseOffset // only of the targets whose quick page is silent now
+	background        backgroundRequests
 	pacer             pacer
 	routes4, routes6  familyRoutes
 	changedOpinions   []*rota.Opinion // with a new status, not yet logged
@@ -91,6 +92,7 @@ func newScheduler(p *Prober, ping *pinger) *scheduler {
 
 		pagePaths:     map[rota.TargetID]string{},
 		firstSilences: map[rota.TargetID]coarseOffset{},
+		background:    backgroundRequests{of: map[rota.TargetID]backgroundState{}},
 	}
 }
 
@@ -153,6 +155,7 @@ func (s *scheduler) step(ctx context.Context) int64 {
 		s.endOverdueJointVotes(now)
 	}
 	s.startDue(ctx, now)
+	s.startBackgroundRequests(ctx)
 	until := now + int64(time.Hour)
 	if s.inFlight > 0 {
 		until = now + int64(heartbeat)
