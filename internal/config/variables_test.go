@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/probe"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func TestVariablesAndSecretTextsSurviveAReload(t *testing.T) {
@@ -38,6 +40,18 @@ services:
 		}
 		if got := strings.Join(slices.Sorted(maps.Keys(c.SecretTexts)), ", "); got != "/health/larkspur, hello larkspur" {
 			t.Errorf("the secret texts are %s", got)
+		}
+	}
+}
+
+// `rota reload --dry-run` shows the checks in force, which another node may have read with another value.
+func TestSentTextOfAnotherNodeIsHidden(t *testing.T) {
+	const secret, public = "hello foxglove", "hello world"
+	text.RememberText(secret, "foxglove")
+	for sent, want := range map[string]string{secret: text.Hidden, public: public} {
+		shown := new(Config).shownCheck(&rota.Check{Data: sent, Send: sent})
+		if shown.Data != want || shown.Send != want {
+			t.Errorf("%q is shown as the data %q, and as the sent text %q", sent, shown.Data, shown.Send)
 		}
 	}
 }
