@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -131,7 +130,9 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 			"own --author. Then no script can cancel the overrides that you set by hand.\n\n" +
 			"With --wait, the override stays until the endpoints have passed a new check, so that an application that " +
 			"is still starting gets no clients. An endpoint that is down does not delay those that work. At the " +
-			"timeout, the command ends the override and fails. If you interrupt this wait, the override stays.\n\n" +
+			"timeout, the command ends the override and fails. Without --timeout, it ends the override after five " +
+			"minutes, and goes on waiting. An interrupt ends the override only if all endpoints are down. An override " +
+			"that is set during the wait stays in force, and the exit code is then 4.\n\n" +
 			"A replica in a service with expect_up never passes the check for the primary. For such an endpoint, " +
 			"--wait waits for the checks with `role: observe` instead.\n\n" +
 			"If an endpoint is still left out of the DNS answers, the output begins with STILL OUT. The exit code is " +
@@ -147,7 +148,7 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 		if err := w.check(cmd, dryRun, "rota get endpoints"); err != nil {
 			return err
 		}
-		q := url.Values{"match": {args[0]}, "author": {cmp.Or(by, client.Author())}}
+		q := url.Values{"author": {cmp.Or(by, client.Author())}}
 		if reason != "" {
 			q.Set("reason", cleanReason(reason))
 		}
@@ -160,32 +161,21 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 		if dryRun {
 			q.Set("dry_run", "true")
 		}
-		end := func() error { return endOverrides(cmd, ui, g, f, q) }
-		if !w.wait {
-			err := end()
-			if !client.NotFound(err) {
-				return err
-			}
-			if endpoints := matching(cmd.Context(), g, args[0]); len(endpoints) > 0 {
-				return ui.show(f, api.OverrideReply{}, func(b *strings.Builder) { writeNothingToEnd(b, args[0], endpoints) })
-			}
+		order := readyOrder{cmd: cmd, ui: ui, g: g, format: f, query: q}
+		if w.wait {
+			return order.giveAndWait(args[0], w.timeout)
+		}
+		reply, err := order.give(cmd.Context(), args[0])
+		if err == nil {
+			return order.show(cmd.Context(), args[0], reply)
+		}
+		if !client.NotFound(err) {
 			return err
 		}
-		cl, err := g.client()
-		if err != nil {
-			return err
+		if endpoints := matching(cmd.Context(), g, args[0]); len(endpoints) > 0 {
+			return ui.show(f, api.OverrideReply{}, func(b *strings.Builder) { writeNothingToEnd(b, args[0], endpoints) })
 		}
-		preview := func(ctx context.Context) (reply api.OverrideReply, err error) {
-			asDryRun := maps.Clone(q)
-			asDryRun.Set("dry_run", "true")
-			err = cl.Call(ctx, http.MethodDelete, "/api/v1/overrides", asDryRun, nil, &reply)
-			return reply, err
-		}
-		ready := await.Ready{
-			Client: cl, Match: args[0], Timeout: w.timeout, Limit: w.context, Preview: preview, End: end,
-			Tell: func(line string) { _ = ui.println(line) },
-		}
-		return ready.Run(cmd.Context())
+		return err
 	})
 	const rebootHelp = "after a boot: wait for new checks, and then end only the drain from the shutdown"
 	addRebootFlag(c, ui, g, rebootHelp, reboot.Server.Return, nil)
@@ -214,26 +204,6 @@ func writeNothingToEnd(b *strings.Builder, match string, endpoints []status.Endp
 	}
 	eachEndpoint(aliases, draining, await.EndpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
 	b.WriteString("This command only cancels overrides. Remove the cause shown above where it was set.\n")
-}
-
-// endOverrides ends the overrides that a query names, and shows the result.
-func endOverrides(cmd *cobra.Command, ui *console, g *globals, f format, q url.Values) error {
-	ctx := cmd.Context()
-	var reply api.OverrideReply
-	if err := g.ask(ctx, http.MethodDelete, "/api/v1/overrides", q, nil, &reply); err != nil {
-		return err
-	}
-	defer noteDelivery(ui, cmd, f, reply)
-	after := map[rota.EndpointID]status.EndpointView{}
-	if len(reply.Lifted) > 0 && f == formatTable {
-		for _, e := range matching(ctx, g, q.Get("match")) {
-			after[await.EndpointID(e)] = e
-		}
-	}
-	return ui.show(f, reply, func(b *strings.Builder) {
-		writeStillOut(b, reply, after, q.Has("dry_run"))
-		writeOverrides(b, reply, after, q.Has("dry_run"))
-	})
 }
 
 // writeStillOut names, in one line, the endpoints that stay out of the answers although an override of them has ended.

@@ -128,16 +128,10 @@ func TestReadyAsksForProbes(t *testing.T) {
 	d.endsWith(0, "api.example.test/192.0.2.1: READY", false)
 }
 
-func TestReadyThatStopsWaiting(t *testing.T) {
+func TestReadyEndsTheDrainAtTheTimeout(t *testing.T) {
 	d := newDeploy(t, "1s")
 	d.stop("www")
 	d.stop("api")
-	ctx, interrupt := context.WithCancel(t.Context())
-	d.ready(ctx)
-	d.waitsWith("www.example.test/192.0.2.1: ")
-	interrupt()
-	d.endsWith(exitcode.Failed, "is still in force", true)
-
 	d.ready(t.Context(), "--timeout", "1s")
 	d.endsWith(exitcode.Failed, "not ready within 1s", false)
 }

@@ -4,5 +4,6 @@
 // # Files
 //
 //   - The first state of a node, and removed records: await.go
-//   - Endpoints that leave the DNS, and return to it: drained.go, ready.go, ready_restart.go, ready_probes.go
+//   - Endpoints that leave the DNS: drained.go
+//   - Endpoints that return to it: ready.go, ready_restart.go, ready_overrides.go, ready_probes.go
 package await

@@ -21,20 +21,27 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
+const (
+	// keptWithoutTimeout limits the wait for a restart if the command has no timeout. An override also silences the alarms
+	// about its endpoint, so it must not hide a broken release for ever.
+	keptWithoutTimeout = 5 * time.Minute
+	// interruptGrace limits the requests after an interrupt, because a CI system soon kills a job that it has canceled.
+	interruptGrace = 5 * time.Second
+)
+
 // Ready ends the overrides of the endpoints that match a pattern, and follows their return to the DNS.
 type Ready struct {
 	Client  *client.Client
 	Match   string
-	Timeout time.Duration     // that of Limit, for the error
+	Timeout time.Duration     // 0: none
 	Tell    func(line string) // reports each step once
 
-	// Limit applies the timeout to a context.
-	Limit func(context.Context) (context.Context, context.CancelFunc)
 	// Preview is the dry run of End.
-	Preview func(context.Context) (api.OverrideReply, error)
-	// End ends the overrides.
-	End func() error
+	Preview func(ctx context.Context, match string) (api.OverrideReply, error)
+	// End ends the overrides of the endpoints that match a pattern.
+	End func(ctx context.Context, match string) error
 
+	own    ownOverrides
 	probes Probes
 	since  time.Time         // when the command began, by the clock of the node
 	told   map[string]string // the last step of each endpoint
@@ -47,34 +54,90 @@ type Ready struct {
 func (r *Ready) Run(ctx context.Context) error {
 	r.told = map[string]string{}
 	r.probes = Probes{Client: r.Client}
-	limited, cancel := r.Limit(ctx)
+	limited, cancel := r.withTimeout(ctx)
 	defer cancel()
-	isTimeUp := func() bool { return limited.Err() != nil && ctx.Err() == nil }
 
-	err := r.awaitRestart(limited)
+	err := r.findOwnOverrides(ctx)
+	if err == nil {
+		err = r.keepOverrides(limited)
+	}
 	switch {
 	case ctx.Err() != nil:
-		return r.stillInForce(errors.New("interrupted"))
-	case err != nil && !isTimeUp():
+		return r.afterInterrupt(ctx)
+	case err != nil:
 		return r.stillInForce(err)
 	}
 
-	err = client.OrderThroughRestart(ctx, r.End)
+	err = r.endOwnOverrides(ctx)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return exitcode.With(exitcode.Failed, errors.New("interrupted; `rota get overrides` shows whether the override is still in force"))
-	case err != nil && !client.NotFound(err): // a second run finds no override, and also has to wait
+		return errInterruptedEnd
+	case err != nil:
 		return err
 	}
 
 	err = r.awaitServing(limited)
 	switch {
-	case err == nil || !isTimeUp():
+	case err == nil || limited.Err() == nil:
 		return err
+	case ctx.Err() != nil:
+		return r.interruptedAfterEnd()
 	case r.late == "":
 		return fmt.Errorf("not ready within %v: rota did not answer", r.Timeout)
 	}
 	return fmt.Errorf("not ready within %v; `rota explain %s` says why", r.Timeout, text.ShellWord(r.late))
+}
+
+func (r *Ready) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if r.Timeout > 0 {
+		return context.WithTimeout(ctx, r.Timeout)
+	}
+	return context.WithCancel(ctx)
+}
+
+// keepOverrides waits for the restart until ctx ends, or for keptWithoutTimeout. Running out of time is no error.
+func (r *Ready) keepOverrides(ctx context.Context) error {
+	if r.Timeout <= 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, keptWithoutTimeout)
+		defer cancel()
+	}
+	err := r.awaitRestart(ctx)
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// errInterruptedEnd is for an interrupt that has cut off the request to end the overrides.
+var errInterruptedEnd = exitcode.With(exitcode.Failed,
+	errors.New("interrupted; `rota get overrides` shows whether the override is still in force"))
+
+// afterInterrupt ends the overrides if all awaited endpoints are down. Their verdicts then keep the clients away, and
+// the overrides would only hide a broken release. An endpoint that is still up may be starting, so it needs its override.
+func (r *Ready) afterInterrupt(interrupted context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(interrupted), interruptGrace)
+	defer cancel()
+
+	awaited, err := r.awaitedEndpoints(ctx)
+	if len(awaited) == 0 && r.own.replacement != nil {
+		return r.own.replacement
+	}
+	if err != nil || !areAllFailing(awaited) {
+		return r.stillInForce(errors.New("interrupted"))
+	}
+	err = r.endOwnOverrides(ctx)
+	switch {
+	case exitcode.Of(err) == exitcode.Held:
+		return err
+	case err != nil:
+		return errInterruptedEnd
+	}
+	return r.interruptedAfterEnd()
+}
+
+func (r *Ready) interruptedAfterEnd() error {
+	return exitcode.With(exitcode.Failed, fmt.Errorf("interrupted; the override has ended, but %s is not ready", r.Match))
 }
 
 // stillInForce adds to an error that nothing was changed. The result has an exit code, because the command prints no
@@ -104,6 +167,7 @@ func (r *Ready) awaitServing(ctx context.Context) error {
 					e.Service, e.AddressText(), o.Action, o.Author, view.ExpiryText(*o), o.Reason)
 				return exitcode.With(exitcode.Held, held)
 			}
+			e.Verdict = r.probes.verdict(e)
 			step, done := readyStep(e, r.probes.Step(e), r.since, plans.of)
 			r.report(e, step, done)
 			all = all && done

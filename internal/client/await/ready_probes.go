@@ -31,6 +31,10 @@ const (
 // get a result, as with a page that is always slow.
 const ResultWithin = time.Minute
 
+// outvotedAfter is how long the node's regular probes must fail before the verdict up counts without them. A real failure
+// changes the verdict sooner. The votes cannot shorten this wait, because after a restart, too, one node fails first.
+const outvotedAfter = time.Minute
+
 // PassingQuery asks the node to probe an endpoint now.
 func PassingQuery(e status.EndpointView) url.Values {
 	return url.Values{"name": {e.Service}, "endpoint": {e.AnsweredAs()}, "goal": {"passing"}}
@@ -42,9 +46,11 @@ func PassingQuery(e status.EndpointView) url.Values {
 type Probes struct {
 	Client *client.Client
 
-	began   time.Time // the first call of Ask
-	since   time.Time // the same, by the clock of the node
-	replies map[rota.EndpointID]probeReply
+	began        time.Time // the first list of endpoints
+	since        time.Time // the same, by the clock of the node
+	replies      map[rota.EndpointID]probeReply
+	failingSince map[rota.EndpointID]time.Time // for endpoints whose regular probes fail at this node
+	lastToPass   map[string]rota.EndpointID    // for each service, the latest endpoint that has passed a new probe
 }
 
 type probeReply struct {
@@ -52,22 +58,84 @@ type probeReply struct {
 	at   time.Time
 }
 
-// Step waits while an endpoint is up only by a verdict that no probe has confirmed. If it is done without a probe that
+// hasPassed is false for an endpoint that counts as up without a probe.
+func (r probeReply) hasPassed() bool { return r.step.Done && r.step.NotTried == "" }
+
+// Step waits while an endpoint could get clients, although no new probe has passed. If it is done without a probe that
 // has passed, NotTried says why.
 func (p *Probes) Step(e status.EndpointView) progress.Step {
+	if isUnreachableForAll(e) {
+		return p.stepWithoutVerdict(e)
+	}
 	if e.Verdict != rota.Up || !progress.IsProbed(e) {
-		return progress.Step{Done: true, Text: "there is nothing to confirm", NotTried: "this node has not probed it"}
+		return untried("there is nothing to confirm", "this node has not probed it")
 	}
 	reply, isKnown := p.replies[EndpointID(e)]
 	switch {
 	case reply.step.Done:
 		return reply.step
+	case p.isOutvoted(e):
+		return untried("it counts as up, because this node is outvoted", "the probes of this node fail")
+	case p.passesByOtherAddress(e):
+		return passedByOtherAddress
 	case p.awaitsRegularProbe(e):
 		return progress.PassedSince(e.Passed, p.since)
 	case isKnown:
 		return reply.step
 	}
 	return progress.Waiting("waiting for a new probe")
+}
+
+// untried is a step that is done without a probe that has passed.
+func untried(text, why string) progress.Step {
+	return progress.Step{Done: true, Text: text, NotTried: why}
+}
+
+const noRoute = "this node has no route to it"
+
+var passedByOtherAddress = untried("another address has passed a new probe", noRoute)
+
+// isUnreachableForAll reports whether no vantage has a route to an endpoint, as with a single node that lacks IPv6. Such
+// an endpoint never gets a verdict, and only an override keeps it out of the answer.
+func isUnreachableForAll(e status.EndpointView) bool {
+	return e.Verdict == rota.Unknown && e.Class == rota.ClassUnroutable
+}
+
+// stepWithoutVerdict is Step for an endpoint to which no vantage has a route.
+func (p *Probes) stepWithoutVerdict(e status.EndpointView) progress.Step {
+	switch {
+	case p.passesByOtherAddress(e):
+		return passedByOtherAddress
+	case p.began.IsZero() || time.Since(p.began) < ResultWithin:
+		return progress.Waiting("waiting for another address to pass a new probe, because %s", noRoute)
+	}
+	return untried("it cannot be checked", noRoute)
+}
+
+// verdict returns the verdict on an endpoint. If no vantage has a route to the endpoint, it counts as up once another
+// address of its service has passed.
+func (p *Probes) verdict(e status.EndpointView) rota.Status {
+	if isUnreachableForAll(e) && p.passesByOtherAddress(e) {
+		return rota.Up
+	}
+	return e.Verdict
+}
+
+// isOutvoted is for an endpoint whose verdict is up.
+func (p *Probes) isOutvoted(e status.EndpointView) bool {
+	since, isKnown := p.failingSince[EndpointID(e)]
+	return isKnown && failsRegularProbes(e) && time.Since(since) >= outvotedAfter
+}
+
+func failsRegularProbes(e status.EndpointView) bool {
+	return e.Passed.IsZero() && e.Last != rota.Unknown
+}
+
+// passesByOtherAddress reports whether the node has no route to an endpoint, and another endpoint of the same service
+// has passed a new probe. At a node without IPv6, the other endpoint is usually the IPv4 address of the same application.
+func (p *Probes) passesByOtherAddress(e status.EndpointView) bool {
+	other := p.lastToPass[e.Service]
+	return e.Class == rota.ClassUnroutable && p.replies[other].hasPassed()
 }
 
 // awaitsRegularProbe reports whether an endpoint needs no request. It needs one after all if no regular probe has come.
@@ -82,20 +150,9 @@ func (p *Probes) awaitsRegularProbe(e status.EndpointView) bool {
 // Ask has the node probe the endpoints that need a request, one after the other. List the endpoints again before
 // calling Step, because the node leaves out a check that has gone down meanwhile.
 func (p *Probes) Ask(ctx context.Context, endpoints []status.EndpointView) error {
-	if p.replies == nil {
-		p.began, p.since = time.Now(), p.Client.AfterLastReply()
-		p.replies = map[rota.EndpointID]probeReply{}
-	}
-	for _, e := range endpoints {
-		switch step := p.Step(e); {
-		case e.Verdict != rota.Up:
-			delete(p.replies, EndpointID(e))
-		case step.Done && p.awaitsRegularProbe(e): // Hundreds of names rarely pass their last probes all at once.
-			p.replies[EndpointID(e)] = probeReply{step: step}
-		}
-	}
+	p.observe(endpoints)
 	due := immutable.Filter(endpoints, func(e status.EndpointView) bool {
-		needsRequest := !p.awaitsRegularProbe(e) && !p.Step(e).Done
+		needsRequest := e.Verdict == rota.Up && !p.awaitsRegularProbe(e) && !p.Step(e).Done
 		return needsRequest && time.Since(p.replies[EndpointID(e)].at) >= repeatAfter
 	})
 	for i, e := range due {
@@ -110,9 +167,52 @@ func (p *Probes) Ask(ctx context.Context, endpoints []status.EndpointView) error
 		if err != nil {
 			return err
 		}
-		p.replies[EndpointID(e)] = probeReply{step: step, at: time.Now()}
+		p.remember(e, probeReply{step: step, at: time.Now()})
 	}
 	return nil
+}
+
+// observe remembers the regular probes in a new list of endpoints. Only probes after the first list count.
+func (p *Probes) observe(endpoints []status.EndpointView) {
+	if p.began.IsZero() {
+		p.begin(p.Client.AfterLastReply())
+	}
+	for _, e := range endpoints {
+		p.noteRegularProbe(e)
+	}
+}
+
+// begin lets only the probes count that start after a time on the node's clock.
+func (p *Probes) begin(since time.Time) {
+	p.began, p.since = time.Now(), since
+	p.replies = map[rota.EndpointID]probeReply{}
+	p.failingSince = map[rota.EndpointID]time.Time{}
+	p.lastToPass = map[string]rota.EndpointID{}
+}
+
+// noteRegularProbe remembers what the node's last regular probe of an endpoint has shown.
+func (p *Probes) noteRegularProbe(e status.EndpointView) {
+	id := EndpointID(e)
+	if !failsRegularProbes(e) {
+		delete(p.failingSince, id)
+	} else if p.failingSince[id].IsZero() {
+		p.failingSince[id] = time.Now()
+	}
+
+	regular := progress.PassedSince(e.Passed, p.since)
+	switch {
+	case e.Verdict != rota.Up:
+		delete(p.replies, id)
+	case regular.Done && p.awaitsRegularProbe(e): // Hundreds of names rarely pass their last probes all at once.
+		p.remember(e, probeReply{step: regular})
+	}
+}
+
+func (p *Probes) remember(e status.EndpointView, reply probeReply) {
+	p.replies[EndpointID(e)] = reply
+	if reply.hasPassed() {
+		p.lastToPass[e.Service] = EndpointID(e)
+	}
 }
 
 // request asks for one probe of each check of an endpoint.
@@ -134,5 +234,5 @@ func (p *Probes) request(ctx context.Context, e status.EndpointView) (progress.S
 	if time.Since(p.began) < ResultWithin {
 		return progress.Waiting("waiting for a probe with a result: %s", reply.NotTried), nil
 	}
-	return progress.Step{Done: true, Text: "it counts as up without a new check", NotTried: reply.NotTried}, nil
+	return untried("it counts as up without a new check", reply.NotTried), nil
 }

@@ -10,35 +10,18 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
-	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // awaitRestart waits until the overrides can end without sending clients to an application that is still starting.
 // A deploy script gives the command right after the restart, when the verdicts still say up.
 func (r *Ready) awaitRestart(ctx context.Context) error {
-	var preview api.OverrideReply
-	err := client.OrderThroughRestart(ctx, func() (err error) {
-		preview, err = r.Preview(ctx)
-		return err
-	})
-	hasNothingToEnd := client.NotFound(err) || exitcode.Of(err) == exitcode.Held
-	if hasNothingToEnd {
-		return nil // the real order reports this, and also ends an override that still waits on another node
-	}
-	if err != nil {
-		return err
-	}
-	returns := returnedBy(preview)
 	for {
-		endpoints, err := r.endpoints(ctx)
-		if client.NotFound(err) {
-			return nil // an override outlives its endpoint
-		}
+		endpoints, err := r.awaitedEndpoints(ctx)
 		if err != nil {
 			return err
 		}
-		endpoints = immutable.Filter(endpoints, func(e status.EndpointView) bool { return returns[EndpointID(e)] })
+		r.probes.observe(endpoints) // an address without a route then passes in the same poll as its partner
 		if mayReturn(endpoints, r.probes.Step) {
 			return nil
 		}
@@ -52,6 +35,27 @@ func (r *Ready) awaitRestart(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// awaitedEndpoints lists the endpoints that the command would bring back, and gives up those with a replaced override.
+func (r *Ready) awaitedEndpoints(ctx context.Context) ([]status.EndpointView, error) {
+	if len(r.own.awaited) == 0 {
+		return nil, nil
+	}
+	endpoints, err := r.endpoints(ctx)
+	if client.NotFound(err) {
+		return nil, nil // an override outlives its endpoint
+	}
+	if err != nil {
+		return nil, err
+	}
+	isAwaited := func(e status.EndpointView) bool { return r.own.awaited[EndpointID(e)] }
+	for _, e := range endpoints {
+		if isAwaited(e) && r.own.isReplacedBy(e.Override) {
+			r.own.giveUp(*e.Override, e.AddressText())
+		}
+	}
+	return immutable.Filter(endpoints, isAwaited), nil
 }
 
 // returnedBy returns the endpoints that an order would take from being out to being decided by their checks.
@@ -71,15 +75,20 @@ func returnedBy(preview api.OverrideReply) map[rota.EndpointID]bool {
 // mayReturn reports whether the overrides of some endpoints may end now. They all end together.
 //
 // An endpoint that is down does not delay the others, because its verdict keeps it out of the answer. That is weaker
-// than the override: if several hosts restart at once, a panic puts them all into the answer. So the overrides stay as
-// long as all endpoints are down, when no client would gain from their end.
+// than the override: the failure raises alarms, and several hosts that restart at once cause a panic. So the overrides
+// stay as long as all endpoints are down, when no client would gain from their end.
 func mayReturn(endpoints []status.EndpointView, probe func(status.EndpointView) progress.Step) bool {
 	isUnconfirmed := func(e status.EndpointView) bool { return !probe(e).Done }
 	if slices.ContainsFunc(endpoints, isUnconfirmed) {
 		return false
 	}
+	return !areAllFailing(endpoints)
+}
+
+// areAllFailing is false if there are no endpoints.
+func areAllFailing(endpoints []status.EndpointView) bool {
 	mayWork := func(e status.EndpointView) bool { return !isFailing(e) }
-	return len(endpoints) == 0 || slices.ContainsFunc(endpoints, mayWork)
+	return len(endpoints) > 0 && !slices.ContainsFunc(endpoints, mayWork)
 }
 
 // reportRestart tells what an endpoint still lacks to count as restarted.

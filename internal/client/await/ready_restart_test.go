@@ -3,6 +3,7 @@ package await
 import (
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -59,7 +60,8 @@ func TestReturnedBy(t *testing.T) {
 
 func TestRegularProbeConfirmsUntilTheVerdictFalls(t *testing.T) {
 	since := time.Now()
-	p := Probes{began: since, since: since, replies: map[rota.EndpointID]probeReply{}}
+	var p Probes
+	p.begin(since)
 	e := status.EndpointView{Verdict: rota.Up, Probed: true, Confirms: true}
 	for _, c := range []struct {
 		when    string
@@ -82,5 +84,53 @@ func TestRegularProbeConfirmsUntilTheVerdictFalls(t *testing.T) {
 	p.began, e.Passed = since.Add(-ResultWithin), since.Add(-time.Second)
 	if p.awaitsRegularProbe(e) {
 		t.Error("the wait for a regular probe has no end")
+	}
+}
+
+// A minute of failures must have no break, and a failure of the node itself is such a break.
+func TestOutvotedAfterAMinuteWithoutABreak(t *testing.T) {
+	for name, c := range map[string]struct {
+		between rota.Status
+		want    bool
+	}{
+		"another failure": {rota.Down, true},
+		"no result":       {rota.Unknown, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var p Probes
+			p.begin(time.Now())
+			e := status.EndpointView{Verdict: rota.Up, Probed: true, Confirms: true}
+			for _, e.Last = range []rota.Status{rota.Down, c.between, rota.Down} {
+				p.noteRegularProbe(e)
+				time.Sleep(20 * time.Second)
+			}
+			if got := p.Step(e).Done; got != c.want {
+				t.Errorf("%s: got %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}
+
+func TestOtherAddressCountsOnlyWhileItIsUp(t *testing.T) {
+	var p Probes
+	p.begin(time.Now())
+	ipv4 := status.EndpointView{
+		Endpoint: netip.MustParseAddr("192.0.2.1"), Probed: true, Confirms: true, Passed: p.since.Add(time.Second),
+	}
+	ipv6 := status.EndpointView{Endpoint: netip.MustParseAddr("2001:db8::1"), Verdict: rota.Up, Probed: true}
+	for _, c := range []struct {
+		ipv4 rota.Status
+		ipv6 rota.Class
+		want bool
+	}{
+		{rota.Up, rota.ClassUnroutable, true},
+		{rota.Up, rota.ClassRefused, false},
+		{rota.Down, rota.ClassUnroutable, false},
+	} {
+		ipv4.Verdict, ipv6.Class = c.ipv4, c.ipv6
+		p.noteRegularProbe(ipv4)
+		if got := p.Step(ipv6).Done; got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
 	}
 }
