@@ -10,7 +10,11 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-const postgreSQLCheck = "deploy/checks/postgresql"
+const (
+	postgreSQLCheck = "deploy/checks/postgresql"
+	fileOf2         = "files/db/postgresql-seen-127.0.0.2"
+	upgradeCheck    = "CHECK=$REPOSITORY/" + postgreSQLCheck
+)
 
 // The shipped check judges real servers. Each case begins with the primary 1 and its replica 2.
 func TestPostgreSQLCheck(t *testing.T) {
@@ -20,8 +24,7 @@ func TestPostgreSQLCheck(t *testing.T) {
 	t.Run("a stale standby starts while the primary is down", func(t *testing.T) {
 		testhelp.Parallel(t)
 		db := startPair(t)
-		db.must(t, "the failover", "stop 1 && promote 2")
-		db.passes(t, "write 2", "a primary on timeline 2")
+		db.failOver(t)
 		db.must(t, "the main server as a replica", "rebuild 1 2")
 		db.passes(t, "watch 1", "a replica on timeline 2")
 		db.must(t, "the failback", "stop 2 && promote 1")
@@ -42,12 +45,7 @@ func TestPostgreSQLCheck(t *testing.T) {
 		testhelp.Full(t)
 		testhelp.Parallel(t)
 		db := startPair(t)
-		db.must(t, "the primary has run for a while", "later")
-		db.passes(t, "watch 2", "a replica on timeline 1")
-		db.must(t, "the mistake", "promote 2")
-		db.passes(t, "write 2", "a primary on timeline 2")
-		db.passes(t, "watch 2", "a primary on timeline 2")
-		db.passes(t, "write 1", "a primary on timeline 1")
+		db.promoteByMistake(t)
 
 		// The primary has taken rows since the mistake, so a restart must not make it stale.
 		db.must(t, "a restart", "stop 1 && later && start 1")
@@ -67,8 +65,7 @@ func TestPostgreSQLCheck(t *testing.T) {
 		testhelp.Full(t)
 		testhelp.Parallel(t)
 		db := startPair(t)
-		db.must(t, "the failover", "stop 1 && promote 2")
-		db.passes(t, "write 2", "a primary on timeline 2")
+		db.failOver(t)
 		db.must(t, "no space", "fill_disk")
 		db.passes(t, "write 2", "a primary on timeline 2")
 		db.fails(t, "watch 2", "cannot write files/db/postgresql-seen-127.0.0.2: …")
@@ -104,7 +101,7 @@ func TestPostgreSQLCheck(t *testing.T) {
 
 		// A replica that moves on passes, even if it never catches up.
 		for _, rows := range []string{"1", "2"} {
-			db.must(t, "a row arrives", "signal_sender 1 CONT && until [[ $(sql 2 'SELECT count(*) FROM rows') == "+rows+" ]]; do sleep 0.1; done")
+			db.must(t, "a row arrives", "signal_sender 1 CONT && await_rows 2 "+rows)
 			db.must(t, "the next row is late", "signal_sender 1 STOP && "+insert)
 			db.passes(t, "watch 2", "a replica on timeline 1")
 		}
@@ -120,12 +117,174 @@ func TestPostgreSQLCheck(t *testing.T) {
 		db.must(t, "a start without a source", "start 1")
 		db.fails(t, "watch 1", "a replica that does not follow 127.0.0.2. If that server is gone for good, delete …")
 
-		db.must(t, "the source", `sql 1 "ALTER SYSTEM SET primary_conninfo = 'host=127.0.0.2 user=admin'"`)
-		db.must(t, "streaming", "sql 1 'SELECT pg_reload_conf()' && await_streaming 1")
+		db.must(t, "the source", "follow 1 2 && await_streaming 1")
+		// The primary's recorded position is outdated, so only the movement shows that the replica follows.
+		db.must(t, "a row arrives", "sql 2 'INSERT INTO rows VALUES (1)' && await_rows 1 1")
+		db.passes(t, "watch 1", "a replica on timeline 1")
+		db.must(t, "the sender hangs", "signal_sender 2 STOP && sql 2 'INSERT INTO rows VALUES (1)' && check write 2")
+		db.must(t, "a probe that may still see movement", "check watch 1 || true")
+		db.fails(t, "watch 1", "a replica that does not follow 127.0.0.2. …")
+
+		// While no rows arrive, the replica is exactly at the primary's position. PostgreSQL's own WAL can delay that.
+		db.must(t, "the end of the hang", "signal_sender 2 CONT && await_rows 1 2")
+		db.must(t, "an idle replica", "until check write 2 && check watch 1 && check watch 1; do sleep 0.1; done")
+		db.must(t, "the old timeline", "grep -q ' replica 1 ' files/db/postgresql-seen-127.0.0.1")
+
 		db.must(t, "a checkpoint", "sql 2 CHECKPOINT")
-		db.must(t, "a restartpoint", "until check watch 1; do sql 1 CHECKPOINT; sleep 0.1; done")
+		db.must(t, "a restartpoint", "until check watch 1 | grep 'timeline 2'; do sql 1 CHECKPOINT; sleep 0.1; done")
 		db.passes(t, "watch 1", "a replica on timeline 2")
 	})
+
+	t.Run("a replica that is ahead on the old timeline", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPair(t)
+		db.must(t, "the replica misses rows", "stop 2 && sql 1 'INSERT INTO rows SELECT generate_series(1, 50000)'")
+		db.must(t, "the failover", "stop 1 && start 2 && promote 2")
+		db.passes(t, "write 2", "a primary on timeline 2")
+		db.must(t, "the old primary as a replica", "touch db1/standby.signal && start 1 && follow 1 2")
+		for range 3 {
+			db.fails(t, "watch 1", "a replica that does not follow 127.0.0.2. …")
+		}
+	})
+
+	for name, before := range map[string]string{
+		"the test of a backup":                            "true",
+		"the test of a backup on a new machine":           "rm " + fileOf2,
+		"the test of a backup after another database ran": "printf '%s\\n' '1 primary 2 0 1' 1 >" + fileOf2,
+	} {
+		t.Run(name, func(t *testing.T) {
+			testhelp.Full(t)
+			testhelp.Parallel(t)
+			db := startPair(t)
+			db.must(t, "the replica stops", "stop 2 && "+before)
+			db.must(t, "the primary restarts", "stop 1 && later && start 1")
+			db.must(t, "the recovery", "later && recover 2")
+			db.passes(t, "write 2", "a primary on timeline 2")
+			db.passes(t, "write 1", "a primary on timeline 1")
+		})
+	}
+
+	t.Run("the new primary restarts after the old primary", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPair(t)
+		db.failOver(t)
+		db.must(t, "both servers start", "stop 2 && later && start 1 && later && start 2")
+		db.passes(t, "write 2", "a primary on timeline 2")
+		db.fails(t, "write 1", "a stale primary: …")
+	})
+
+	t.Run("the node learns of a failover late", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPair(t)
+		db.must(t, "the unseen failover", "stop 1 && promote 2 && later && start 1")
+		db.passes(t, "write 1", "a primary on timeline 1")
+		db.must(t, "the other site answers", "later")
+		db.passes(t, "write 2", "a primary on timeline 2")
+		db.fails(t, "write 1", "a stale primary: …")
+	})
+
+	t.Run("the new primary becomes a replica", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPair(t)
+		db.failOver(t)
+		db.must(t, "both servers start", "later && start 1 && later && restart_as_replica 2")
+		db.fails(t, "write 2", "a replica…")
+		db.fails(t, "write 1", "a stale primary: timeline 1, but 127.0.0.2 has 2. …")
+	})
+
+	t.Run("a server that was promoted by mistake becomes a replica", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPair(t)
+		db.promoteByMistake(t)
+		db.must(t, "no new copy", "restart_as_replica 2")
+		db.fails(t, "write 2", "a replica…")
+		db.passes(t, "write 1", "a primary on timeline 1")
+	})
+
+	t.Run("a stale primary gains no excuse until it has passed", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPair(t)
+		db.failOver(t)
+		db.must(t, "the old primary returns", "later && start 1")
+		db.fails(t, "write 1", "a stale primary: …")
+
+		db.must(t, "a step of the clock", "set_clock_back")
+		db.fails(t, "write 1", "a stale primary: …")
+
+		db.must(t, "a further timeline", "reset_clock && stop 2 && later && recover 2")
+		db.passes(t, "write 2", "a primary on timeline 3")
+		db.fails(t, "write 1", "a stale primary: timeline 1, but 127.0.0.2 has 3. …")
+
+		db.must(t, "the newer data is given up", "stop 2 && rm "+fileOf2)
+		db.passes(t, "write 1", "a primary on timeline 1")
+		db.must(t, "a new replica", "rebuild 2 1")
+		db.promoteByMistake(t)
+	})
+
+	t.Run("a local cluster with private files", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPair(t)
+		db.must(t, "Debian's psql", "use_private_cluster")
+		db.passes(t, "write 1", "a primary on timeline 1")
+
+		db.must(t, "a host in the connection service", `echo host=127.0.0.1 >>"$PGSERVICEFILE"`)
+		db.fails(t, "write 2", "a replica")
+	})
+
+	t.Run("a stale primary at the upgrade", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPairWith(t, earlierCheck(t))
+		db.failOver(t)
+		db.must(t, "the old primary returns", "later && start 1")
+		db.fails(t, "write 1", "a stale primary: …")
+		db.must(t, "the new primary restarts", "stop 2 && later && start 2 && cp -a files/db files/saved")
+
+		for _, first := range []string{"true", "check write 2"} {
+			db.must(t, "the earlier files", "rm -r files/db && cp -a files/saved files/db")
+			db.must(t, "the upgrade", upgradeCheck+" && "+first)
+			db.fails(t, "write 1", "a stale primary: …")
+		}
+	})
+
+	t.Run("a newer replica at the upgrade", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPairWith(t, earlierCheck(t))
+		db.failOver(t)
+		db.must(t, "both servers start", "later && start 1 && later && restart_as_replica 2")
+		db.fails(t, "write 2", "a replica…")
+		db.must(t, "the upgrade", upgradeCheck)
+		db.fails(t, "write 1", "a stale primary: …")
+	})
+
+	t.Run("a promotion by mistake before an upgrade and a downgrade", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		earlier := earlierCheck(t)
+		db := startPairWith(t, earlier)
+		db.promoteByMistake(t)
+		db.must(t, "a restart", "stop 1 && later && start 1")
+		for _, change := range []string{upgradeCheck, "CHECK=" + earlier} {
+			db.must(t, "the other release", change)
+			db.passes(t, "write 1", "a primary on timeline 1")
+			db.passes(t, "write 2", "a primary on timeline 2")
+			db.passes(t, "write 1", "a primary on timeline 1")
+		}
+	})
+}
+
+// earlierCheck returns the check of the last release whose files had only one line.
+func earlierCheck(t *testing.T) string {
+	t.Helper()
+	return peers.ReleasedScript(t, "14602532", postgreSQLCheck)
 }
 
 // serverPair is a shell with the functions of postgresql_check.sh.
@@ -133,6 +292,16 @@ type serverPair struct{ *session }
 
 // startPair starts a primary and its replica, and lets the check see both.
 func startPair(t *testing.T) serverPair {
+	t.Helper()
+	check, err := filepath.Abs(filepath.Join(root, postgreSQLCheck))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startPairWith(t, check)
+}
+
+// startPairWith is startPair with the check at an absolute path.
+func startPairWith(t *testing.T, check string) serverPair {
 	t.Helper()
 	peers.Program(t, "pg_createcluster", "postgresql")
 	testhelp.Root(t, "mounting a small disk needs root")
@@ -144,7 +313,7 @@ func startPair(t *testing.T) serverPair {
 	shell.Dir = t.TempDir()
 	shell.Env = []string{
 		"PATH=" + os.Getenv("PATH") + ":/usr/sbin:/sbin", "LC_ALL=C.UTF-8", "HOME=" + shell.Dir,
-		"REPOSITORY=" + repository, "CHECK=" + filepath.Join(repository, postgreSQLCheck),
+		"REPOSITORY=" + repository, "CHECK=" + check,
 	}
 	db := serverPair{startShell(t, shell)}
 	db.must(t, "the servers", `. "$REPOSITORY/test/docs/postgresql_check.sh" && set_up`)
@@ -152,6 +321,24 @@ func startPair(t *testing.T) serverPair {
 	db.passes(t, "watch 2", "a replica on timeline 1")
 	db.fails(t, "write 2", "a replica")
 	return db
+}
+
+// failOver stops the primary 1, and lets the check see the promotion of its replica.
+func (db serverPair) failOver(t *testing.T) {
+	t.Helper()
+	db.must(t, "the failover", "stop 1 && promote 2")
+	db.passes(t, "write 2", "a primary on timeline 2")
+}
+
+// promoteByMistake promotes the replica 2 beside its primary, which must keep passing.
+func (db serverPair) promoteByMistake(t *testing.T) {
+	t.Helper()
+	db.must(t, "the primary has run for a while", "later")
+	db.passes(t, "watch 2", "a replica on timeline 1")
+	db.must(t, "the mistake", "promote 2")
+	db.passes(t, "write 2", "a primary on timeline 2")
+	db.passes(t, "watch 2", "a primary on timeline 2")
+	db.passes(t, "write 1", "a primary on timeline 1")
 }
 
 func (db serverPair) passes(t *testing.T, arguments string, shown ...string) {

@@ -23,9 +23,7 @@ func Released(t testing.TB, commit string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
-	if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		t.Skipf("this checkout lacks the released commit %s", commit)
-	}
+	skipWithout(t, commit)
 	// With -trimpath, Go can use the packages that it has compiled in another folder. The program gets its name when it
 	// is complete: a build may be interrupted, and other runs use the same cache.
 	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"
@@ -35,4 +33,26 @@ func Released(t testing.TB, commit string) string {
 		t.Fatalf("building %s: %v\n%s", path, err, out)
 	}
 	return path
+}
+
+// ReleasedScript returns an executable copy of a script as it was in a commit. name is its path in the repository.
+func ReleasedScript(t testing.TB, commit, name string) string {
+	t.Helper()
+	skipWithout(t, commit)
+	script, err := exec.Command("git", "show", commit+":"+name).Output()
+	if err != nil {
+		t.Fatalf("reading %s of %s: %v", name, commit, err)
+	}
+	path := filepath.Join(t.TempDir(), filepath.Base(name))
+	if err := os.WriteFile(path, script, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func skipWithout(t testing.TB, commit string) {
+	t.Helper()
+	if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
+		t.Skipf("this checkout lacks the released commit %s", commit)
+	}
 }
