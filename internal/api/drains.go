@@ -172,6 +172,8 @@ func endpointsToAsk(v *status.View, ids []rota.EndpointID) ([]takenOut, progress
 			inUse[svc.Name] = true
 		case e.InAnswer:
 			stop.Missing = e.Service + ": " + progress.StillAnswered(e).Text
+		case v.NeedsDrainedStandby(svc, id.Address):
+			stop.Missing = e.Service + ": no other endpoint is up, so clients may need this standby"
 		case e.InDNS == status.InDNSYes:
 			stop.Missing = cmp.Or(stop.Missing, "the DNS still has it for "+e.Service)
 		default:

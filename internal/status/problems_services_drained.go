@@ -16,11 +16,23 @@ import (
 
 // onlyDrainedStandbysAreUp reports whether clients get no working endpoint, although a drained standby is up.
 func onlyDrainedStandbysAreUp(svc *rota.Service, sel *selection.Selection) bool {
-	if len(sel.DrainedStandbys(svc.Policy)) == 0 {
+	return len(sel.DrainedStandbys(svc.Policy)) > 0 && !answerMayWork(sel)
+}
+
+func answerMayWork(sel *selection.Selection) bool {
+	mayServeClients := func(m selection.Candidate) bool { return m.Serves() && m.EffectiveHealth() != rota.Down }
+	return slices.ContainsFunc(sel.Candidates(), mayServeClients)
+}
+
+// NeedsDrainedStandby reports whether an endpoint is a barred standby while clients get no working endpoint. That
+// includes a replica, which is down until somebody promotes it.
+func (v *View) NeedsDrainedStandby(svc *rota.Service, address netip.Addr) bool {
+	sel := v.State.Selection(svc.Name)
+	if sel == nil || answerMayWork(sel) {
 		return false
 	}
-	mayServeClients := func(m selection.Candidate) bool { return m.Serves() && m.EffectiveHealth() != rota.Down }
-	return !slices.ContainsFunc(sel.Candidates(), mayServeClients)
+	hasAddress := func(m selection.Candidate) bool { return m.Address == address }
+	return slices.ContainsFunc(sel.BarredByDrain(svc.Policy), hasAddress)
 }
 
 // drainedStandbyText names the drained standbys that are up, as a clause.
@@ -50,7 +62,9 @@ func (v *View) EndStandbyDrainAdvice(svc *rota.Service) string {
 	if len(steps) == 0 {
 		return ""
 	}
-	return "only if the drained standby has the current data, " + strings.Join(steps, " and ")
+	const condition = "only if the drained standby has the current data, and clients have written nothing to the failed " +
+		"server since it failed"
+	return condition + ", " + strings.Join(steps, " and ")
 }
 
 // endDrainStep says how to end the drain of one endpoint, whoever has ordered that drain.

@@ -15,5 +15,8 @@ type Feature int
 // EventsCarrySecretTexts lets events and snapshots say which parts of checks came from secret variables.
 const EventsCarrySecretTexts Feature = 15
 
+// PromotionOverridesDrain lets a drained replica serve as the last resort if it is promoted after its primary is lost.
+const PromotionOverridesDrain Feature = 15
+
 // In reports whether a format has the feature.
 func (f Feature) In(format int) bool { return format >= int(f) }

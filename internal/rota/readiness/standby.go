@@ -46,8 +46,8 @@ func (s *service) judgeStandbys() {
 	}
 }
 
-// judgeReplicas reports a service with expect_up whose standbys are stopped or held back. rota cannot try more than that,
-// because it does not promote a replica.
+// judgeReplicas reports a service with expect_up whose standbys are stopped, held back or taken out. rota cannot try
+// more than that, because it does not promote a replica.
 func (s *service) judgeReplicas() {
 	if heldBack := s.facts.State.Selection(s.Name).HeldBack(); len(heldBack) > 0 {
 		subject := listed(s.labelsWhere(func(e *endpoint) bool { return slices.Contains(heldBack, e.Address) }))
@@ -58,12 +58,27 @@ func (s *service) judgeReplicas() {
 	isStopped := func(e *endpoint) bool {
 		return !e.answered && e.health == rota.Down && s.facts.State.ReplicaHealth(e.Endpoint) == rota.Down
 	}
-	mayTakeOver := func(e endpoint) bool { return !e.answered && !isStopped(&e) }
-	if len(s.labelsWhere(isStopped)) > 0 && !slices.ContainsFunc(s.endpoints, mayTakeOver) {
+	isRunning := func(e *endpoint) bool { return !e.answered && !isStopped(e) }
+	isFree := func(e *endpoint) bool { return isRunning(e) && !e.override.TakesOut() }
+	running, free := s.labelsWhere(isRunning), s.labelsWhere(isFree)
+	switch {
+	case len(running) == 0 && len(s.labelsWhere(isStopped)) > 0:
 		s.addStandbyDown(isStopped)
-		return
+	case len(running) > 0 && len(free) == 0 && s.Policy.Failback.IsStrict():
+		subject := listed(running)
+		s.add(risk(StandbyDown, subject, "the override of "+subject+" can keep clients from a promoted replica",
+			s.cureForOverrides("when the server is a replica with the current data")))
+	default:
+		s.add(notTried(rota.ConditionStandby, "", "with expect_up, a failover needs a promotion, which rota does not perform"))
 	}
-	s.add(notTried(rota.ConditionStandby, "", "with expect_up, a failover needs a promotion, which rota does not perform"))
+}
+
+// cureForOverrides says how to end the overrides that keep a standby out. when is a clause that says when to do so.
+func (s *service) cureForOverrides(when string) string {
+	if slices.ContainsFunc(s.Endpoints, rota.HasState) {
+		return rota.EndConfiguredAdvice + ", end other overrides with `rota ready`, or add another standby"
+	}
+	return when + ", end the override with `rota ready`"
 }
 
 // judgeFailure adds what keeps clients from leaving a machine now. It returns false if they would stay even if all other
@@ -91,10 +106,7 @@ func (s *service) judgeFailure(m *machine) bool {
 	supposed = supposed.After(func(_ int, e *selection.EndpointState) { e.Override = nil })
 	if s.moves(supposed, lost) {
 		subject := listed(s.labelsWhere(func(e *endpoint) bool { return e.override != nil }))
-		cure := "when the work is done, end the override with `rota ready`"
-		if slices.ContainsFunc(s.Endpoints, rota.HasState) {
-			cure = rota.EndConfiguredAdvice + ", end other overrides with `rota ready`, or add another standby"
-		}
+		cure := s.cureForOverrides("when the work is done")
 		s.add(risk(StandbyDown, subject, "the override of "+subject+" would keep clients from moving to another endpoint", cure))
 		return true
 	}

@@ -88,6 +88,7 @@ type EndpointState struct {
 	Health       rota.Status
 	Since        time.Time      // The verdict that decides the health has existed since this time.
 	UpSince      time.Time      // All required checks have passed since this time. It is set only with Policy.HasOnePrimary.
+	RunsSince    time.Time      // All observing checks have passed since this time. It is set only together with UpSince.
 	Unreachable  bool           // The endpoint is down because of a timeout or a failed connection.
 	Closed       bool           // The endpoint is down, and accepts no connection. See rota.Verdict.Closed.
 	Disputed     bool           // The vantages disagree about a check, and all undisputed checks are up.
@@ -130,7 +131,7 @@ func (s *EndpointState) fillHealth(m, old *Candidate) {
 // SelectsLike reports whether Select cannot tell two endpoints apart, although they belong to different services.
 func (s EndpointState) SelectsLike(o EndpointState) bool {
 	sameEndpoint := s.Endpoint == o.Endpoint && s.Address == o.Address && s.Priority == o.Priority
-	sameTimes := s.Since.Equal(o.Since) && s.UpSince.Equal(o.UpSince)
+	sameTimes := s.Since.Equal(o.Since) && s.UpSince.Equal(o.UpSince) && s.RunsSince.Equal(o.RunsSince)
 	sameHealth := s.Health == o.Health && sameTimes && s.Recovered == o.Recovered
 	sameReach := s.Unreachable == o.Unreachable && s.Closed == o.Closed && slices.Equal(s.UnreachableFrom, o.UnreachableFrom)
 	sameDoubts := s.Trial == o.Trial && s.Disputed == o.Disputed && s.Withdrawals.equal(o.Withdrawals)

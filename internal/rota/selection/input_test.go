@@ -19,6 +19,7 @@ func TestSelectsLikeSeesEveryDifference(t *testing.T) {
 		"priority":         func(s *EndpointState) { s.Priority = 1 },
 		"health":           func(s *EndpointState) { s.Health = rota.Down },
 		"since":            func(s *EndpointState) { s.Since = later },
+		"runs since":       func(s *EndpointState) { s.RunsSince = later },
 		"unreachable":      func(s *EndpointState) { s.Unreachable = true },
 		"unreachable from": func(s *EndpointState) { s.UnreachableFrom = []string{"fra"} },
 		"disputed":         func(s *EndpointState) { s.Disputed = true },

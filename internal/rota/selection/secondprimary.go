@@ -21,15 +21,21 @@ func (c *chooser) holdBackSecondPrimaries() {
 	if !c.service.Policy.HasOnePrimary() {
 		return
 	}
-	v4, v6 := c.v4.findPrimary(), c.v6.findPrimary()
+	v4, v6 := c.findPrimaries()
+	c.v4.holdBackSecondPrimaries(v4, v6)
+	c.v6.holdBackSecondPrimaries(v6, v4)
+}
+
+// findPrimaries returns the primary of each family.
+func (c *chooser) findPrimaries() (v4, v6 primary) {
+	v4, v6 = c.v4.findPrimary(), c.v6.findPrimary()
 	// While all servers are down, a family that has only standbys answers with them. That makes none of them the primary.
 	if v4.isPreferredTo(v6) {
 		v6 = primary{}
 	} else if v6.isPreferredTo(v4) {
 		v4 = primary{}
 	}
-	c.v4.holdBackSecondPrimaries(v4, v6)
-	c.v6.holdBackSecondPrimaries(v6, v4)
+	return v4, v6
 }
 
 // A primary describes the endpoints to which a family has sent its clients.

@@ -191,6 +191,7 @@ func (t *transaction) endpointStates(p *packedService, health *Health) []selecti
 		setHealth(&out[i], t.state.Catalog(), asked, trial)
 		if passes := out[i].Health == rota.Up || out[i].Health == rota.Draining; passes && v.Policy.HasOnePrimary() {
 			out[i].UpSince = lastChange(asked)
+			out[i].RunsSince = health.observedUpSince(v.Endpoints[i], out[i].Address)
 		}
 		out[i].ApplyConditions()
 	}

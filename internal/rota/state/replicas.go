@@ -2,6 +2,7 @@ package state
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
@@ -25,6 +26,23 @@ func (s *State) ReplicaHealth(e *rota.Endpoint) rota.Status {
 		return rota.Down
 	}
 	return rota.Unknown
+}
+
+// observedUpSince returns since when all observing checks of an endpoint have passed. The time is zero if the endpoint
+// has no such check, or if one of them does not pass. Services share their endpoints, so e may lack its address.
+func (h *Health) observedUpSince(e rota.Endpoint, address netip.Addr) (since time.Time) {
+	e.Address = address
+	for _, u := range e.BestChecks(h.StatusInForce) {
+		if !u.Observe {
+			continue
+		}
+		v := h.VerdictInForce(e.Target(u).ID)
+		if v.Status != rota.Up {
+			return time.Time{}
+		}
+		since = rota.Later(v.Since, since)
+	}
+	return since
 }
 
 // ExpectationOf compares a service with its expect_up. A stopped replica is not down as expected.
