@@ -344,7 +344,7 @@ func TestReadyAtANodeWithoutIPv6(t *testing.T) {
 		"the application is still starting": func(p pipeline, ready func(string) *job) {
 			j := ready("label:host=dual")
 			p.SetStatus(rota.Down, "192.0.2.3")
-			j.waitsFor(50 * time.Second)
+			j.waitsFor(2 * time.Minute)
 			p.wantDrained("dual.example.test", 2)
 		},
 		"another name proves nothing": func(p pipeline, ready func(string) *job) {

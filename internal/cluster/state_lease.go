@@ -54,6 +54,7 @@ func (d Detail) reduce(s *state.Snapshot) {
 	if d >= DetailOrders {
 		s.Spec = rota.Spec{Registers: s.Spec.Registers, Maintenance: s.Spec.Maintenance} // people may have ended planned maintenance early
 		s.Selections, s.Trials, s.Told, s.SharedZones = nil, nil, nil, nil
+		s.SecretTexts = nil
 		s.Discovered = slices.DeleteFunc(slices.Clone(s.Discovered), func(x state.DiscoveredService) bool { return x.Added == nil })
 	}
 }

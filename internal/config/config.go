@@ -61,7 +61,7 @@ type Config struct {
 	varied []Secret // data and what is sent that a variable is part of
 
 	Variables   Variables
-	SecretTexts text.SecretTexts // of all checks, also those of templates
+	SecretTexts text.SecretTexts // of all checks
 
 	Files    []string         // read to make this, the first being the one asked for: configuration, zone files, secrets
 	Warnings []syntax.Problem // what is allowed and probably not meant

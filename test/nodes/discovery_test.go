@@ -293,3 +293,22 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 		expect("a block that the leader lacks", "mail3 12 www3 4", olderBlock, olderBlock, "")
 	})
 }
+
+func TestTargetsCarryOnlyTheirOwnSecretTexts(t *testing.T) {
+	testhelp.Long(t)
+	t.Setenv("STATIC_TOKEN", "marigold")
+	t.Setenv("FOUND_TOKEN", "primrose")
+	dir := t.TempDir()
+	block := strings.TrimSuffix(nodetest.TargetsBlock(t, "192.0.2.1"), "publish: dns}")
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, dir, `
+services: {www.example.test: {endpoints: [192.0.2.1], check: "http://{}/${STATIC_TOKEN}", publish: bind}}
+discover: [`+strings.Replace(block, "lb.test", "example.test", 1)+`publish: bind, check: "http://{}/${FOUND_TOKEN}"}]`)
+		time.Sleep(time.Minute)
+		for _, m := range c.Nodes {
+			if got := fmt.Sprint(m.State().Snapshot().SecretTexts["found"]); got != "map[/primrose:[primrose]]" {
+				t.Errorf("node %s has %s", m.Name, got)
+			}
+		}
+	})
+}

@@ -32,7 +32,8 @@ const (
 const ResultWithin = time.Minute
 
 // outvotedAfter is how long the node's regular probes must fail before the verdict up counts without them. A real failure
-// changes the verdict sooner. The votes cannot shorten this wait, because after a restart, too, one node fails first.
+// changes the verdict sooner, unless the interval of the check is about as long. The votes cannot shorten this wait,
+// because after a restart, too, one node fails first.
 const outvotedAfter = time.Minute
 
 // PassingQuery asks the node to probe an endpoint now.

@@ -82,7 +82,19 @@ func mayReturn(endpoints []status.EndpointView, probe func(status.EndpointView) 
 	if slices.ContainsFunc(endpoints, isUnconfirmed) {
 		return false
 	}
-	return !areAllFailing(endpoints)
+	return !areAllFailing(withoutUncheckedPartners(endpoints))
+}
+
+// withoutUncheckedPartners leaves out the endpoints to which no vantage has a route, if another address of their service
+// fails. At a node without IPv6, the IPv6 address of a broken application has no verdict, but is no reason to end a drain.
+func withoutUncheckedPartners(endpoints []status.EndpointView) []status.EndpointView {
+	hasFailure := map[string]bool{}
+	for _, e := range immutable.Filter(endpoints, isFailing) {
+		hasFailure[e.Service] = true
+	}
+	return immutable.Filter(endpoints, func(e status.EndpointView) bool {
+		return !isUnreachableForAll(e) || !hasFailure[e.Service]
+	})
 }
 
 // areAllFailing is false if there are no endpoints.

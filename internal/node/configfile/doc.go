@@ -10,7 +10,7 @@
 //
 // Another value of a ${NAME} is an edit too, but only if the node's file was in force until then, and if no more
 // variables are empty than before. Otherwise a new token would bring an older file back, and a failed lookup of a secret
-// on one node would break the checks of all nodes.
+// on one node would break the checks of all nodes. Other static records are always an edit.
 //
 // A change that a node finds at its start has no known time. It therefore counts only if no other edit has come into
 // force since the node stopped, and the node first fetches the events that it has missed. A forced reload makes any

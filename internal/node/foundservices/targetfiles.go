@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // readFilesEvery is how often files with targets are looked at. A change counts when two looks have seen the same, so that half of a file is not used.
@@ -45,7 +46,7 @@ func (ds *Sources) readTargetFiles(ctx context.Context, from rota.FileSource, ap
 		var err error
 		for i := 0; i < len(changes) && err == nil; i++ {
 			e := state.Event{Kind: state.EventDiscover, Actor: ds.o.Name, Discovered: &changes[i]}
-			_, err = ds.o.Raft.Append(ctx, st.WithSecretTexts(e, ds.o.Current().File.Config.SecretTexts))
+			_, err = ds.o.Raft.Append(ctx, st.WithSecretTexts(e, secretTextsOf(&from)))
 		}
 		if err != nil && !errors.Is(err, state.ErrFrozen) {
 			troubles = append(troubles, "not applied yet: "+err.Error())
@@ -66,6 +67,20 @@ func (ds *Sources) readTargetFiles(ctx context.Context, from rota.FileSource, ap
 		applied()
 		now.await()
 	}
+}
+
+// secretTextsOf returns the secret texts in the checks of one source. With those of the whole configuration, the state
+// would keep a secret that was removed elsewhere until the targets of this source change.
+func secretTextsOf(from *rota.FileSource) text.SecretTexts {
+	texts := text.SecretTexts{}
+	for _, use := range from.Endpoint.Checks {
+		for _, whole := range use.Check.Texts() {
+			if secrets := text.VariablesIn(*whole); len(secrets) > 0 {
+				texts[*whole] = secrets
+			}
+		}
+	}
+	return texts
 }
 
 // targetReading is what a source names at one time.

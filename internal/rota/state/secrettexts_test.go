@@ -71,3 +71,22 @@ func TestDecodedSecretTextsAreHidden(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreKeepsTheSecretTextsOfSources(t *testing.T) {
+	stateWith := func(secret string) *state.State {
+		texts := text.SecretTexts{"/" + secret: {secret}}
+		return afterEvents(t, new(state.State),
+			state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}},
+			state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Vantages: []rota.Vantage{{Name: "a"}}}, SecretTexts: texts},
+			state.Event{Kind: state.EventDiscover, Discovered: &rota.Discovered{Source: "targets"}, SecretTexts: texts},
+		)
+	}
+	restore, err := state.RestoreEvent(stateWith("old"), true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := asJSON(t, afterEvents(t, stateWith("new"), restore).Snapshot().SecretTexts)
+	if want := `{"":{"/old":["old"]},"targets":{"/new":["new"]}}`; string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
