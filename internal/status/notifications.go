@@ -338,6 +338,9 @@ func (v *View) lastWorking(service string) []*rota.Endpoint {
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		verdict, _, _ := v.State.DecidingVerdict(svc.Name, e)
+		if verdict.Status == rota.Down && svc.Policy.ExpectUp > 0 && v.State.ReplicaHealth(e) == rota.Up {
+			return nil // A replica that runs is no failure, so something else keeps it from taking over.
+		}
 		if verdict.Status == rota.Down {
 			continue
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// With `failback: strict`, a drained standby is no last resort. rota cannot tell a server that was drained for its old
-// data from a promoted replica whose drain was forgotten, so the command that ends the drain comes with a condition.
+// With `failback: strict`, a drained standby is no last resort. rota cannot always tell a server that was drained for
+// its old data from a promoted replica whose drain was forgotten, so the command that ends the drain has a condition.
 
 // onlyDrainedStandbysAreUp reports whether clients get no working endpoint, although a drained standby is up.
 func onlyDrainedStandbysAreUp(svc *rota.Service, sel *selection.Selection) bool {
@@ -62,8 +62,10 @@ func (v *View) EndStandbyDrainAdvice(svc *rota.Service) string {
 	if len(steps) == 0 {
 		return ""
 	}
-	const condition = "only if the drained standby has the current data, and clients have written nothing to the failed " +
-		"server since it failed"
+	condition := "only if the drained standby has the current data"
+	if !answerMayWork(sel) {
+		condition += ", and clients have written nothing to the failed server since it failed"
+	}
 	return condition + ", " + strings.Join(steps, " and ")
 }
 

@@ -127,7 +127,8 @@ func TestPostgreSQLCheck(t *testing.T) {
 
 		// While no rows arrive, the replica is exactly at the primary's position. PostgreSQL's own WAL can delay that.
 		db.must(t, "the end of the hang", "signal_sender 2 CONT && await_rows 1 2")
-		db.must(t, "an idle replica", "until check write 2 && check watch 1 && check watch 1; do sleep 0.1; done")
+		db.must(t, "an idle replica", "for _ in {1..100}; do check write 2 && check watch 1 && check watch 1 && break; done")
+		db.passes(t, "watch 1", "a replica on timeline 1")
 		db.must(t, "the old timeline", "grep -q ' replica 1 ' files/db/postgresql-seen-127.0.0.1")
 
 		db.must(t, "a checkpoint", "sql 2 CHECKPOINT")
@@ -263,6 +264,19 @@ func TestPostgreSQLCheck(t *testing.T) {
 		db.fails(t, "write 2", "a replica…")
 		db.must(t, "the upgrade", upgradeCheck)
 		db.fails(t, "write 1", "a stale primary: …")
+	})
+
+	t.Run("a server that was promoted by mistake is a replica at the upgrade", func(t *testing.T) {
+		testhelp.Full(t)
+		testhelp.Parallel(t)
+		db := startPairWith(t, earlierCheck(t))
+		db.promoteByMistake(t)
+		db.must(t, "no new copy", "restart_as_replica 2")
+		db.fails(t, "write 2", "a replica…")
+		db.must(t, "the upgrade", upgradeCheck)
+		db.passes(t, "write 1", "a primary on timeline 1")
+		db.fails(t, "write 2", "a replica…")
+		db.passes(t, "write 1", "a primary on timeline 1")
 	})
 
 	t.Run("a promotion by mistake before an upgrade and a downgrade", func(t *testing.T) {

@@ -46,7 +46,7 @@ func TestPostgreSQLAtTwoSites(t *testing.T) {
 			for _, node := range []*session{fra, sto} {
 				node.do(t, step{
 					at:      "the unit lets the check write its files",
-					command: "cat /var/lib/rota/postgresql-seen-*",
+					command: "head -qn 1 /var/lib/rota/postgresql-seen-*",
 					shown:   []string{"… primary 1 …", "… replica 1 …"},
 				})
 			}

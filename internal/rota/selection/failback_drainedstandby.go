@@ -14,7 +14,8 @@ import (
 // current data.
 //
 // The exception is a replica that somebody promotes after the primary is lost. Its drain was probably forgotten, and
-// the clients would otherwise write to the old primary when that server returns.
+// the clients would otherwise write to the old primary when that server returns. Only with `expect_up: 1` does a
+// change from down to up show a promotion, so other services have no EndpointState.RunsSince.
 
 // barDrainedStandbys bars the drained endpoints whose priority is worse than the best priority that no hold bars.
 func (c *chooser) barDrainedStandbys() {

@@ -28,14 +28,17 @@ func TestDrainedReplicaIsPromoted(t *testing.T) {
 		failed    string
 		runsSince time.Time
 		want      string
+		first     string // the address whose verdict comes one decision earlier
 	}{
-		{"it has run all the time", newFormat, oldPrimary, epoch, promoted},
-		{"a node has the previous release", newFormat - 1, oldPrimary, epoch, oldPrimary},
-		{"it has started after the loss", newFormat, oldPrimary, lostAt.Add(time.Second), oldPrimary},
-		{"no observing check passes", newFormat, oldPrimary, time.Time{}, oldPrimary},
-		{"the primary works", newFormat, "", epoch, oldPrimary},
-		{"the primary works over IPv4", newFormat, "2001:db8::1", epoch, "192.0.2.1"},
-		{"the primary works over IPv6", newFormat, "192.0.2.1", epoch, oldPrimary},
+		{"it has run all the time", newFormat, oldPrimary, epoch, promoted, ""},
+		{"IPv4 passes first", newFormat, oldPrimary, epoch, promoted, "192.0.2.2"},
+		{"IPv6 passes first", newFormat, oldPrimary, epoch, promoted, "2001:db8::2"},
+		{"a node has the previous release", newFormat - 1, oldPrimary, epoch, oldPrimary, ""},
+		{"it has started after the loss", newFormat, oldPrimary, lostAt.Add(time.Second), oldPrimary, ""},
+		{"no observing check passes", newFormat, oldPrimary, time.Time{}, oldPrimary, ""},
+		{"the primary works", newFormat, "", epoch, oldPrimary, ""},
+		{"the primary works over IPv4", newFormat, "2001:db8::1", epoch, "192.0.2.1", ""},
+		{"the primary works over IPv6", newFormat, "192.0.2.1", epoch, oldPrimary, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := &rota.Service{Name: "db.example.org.", Safety: rota.DefaultSafety()}
@@ -57,9 +60,19 @@ func TestDrainedReplicaIsPromoted(t *testing.T) {
 			}
 			decideAt(lostAt)
 
+			passAt := func(e *EndpointState, now time.Time) {
+				e.Health, e.Since, e.UpSince, e.RunsSince = rota.Up, now, now, c.runsSince
+			}
 			for i := range replica {
-				e := &replica[i]
-				e.Health, e.Since, e.UpSince, e.RunsSince = rota.Up, promotedAt, promotedAt, c.runsSince
+				if replica[i].Address.String() == c.first {
+					passAt(&replica[i], promotedAt.Add(-time.Second))
+					decideAt(promotedAt.Add(-time.Second))
+				}
+			}
+			for i := range replica {
+				if replica[i].Health == rota.Down {
+					passAt(&replica[i], promotedAt)
+				}
 			}
 			for _, now := range []time.Time{promotedAt, promotedAt.Add(time.Hour)} {
 				decideAt(now)
