@@ -96,7 +96,7 @@ func (t *trials) keepTrying(ctx context.Context, p *publish.Publisher) {
 			continue
 		}
 		first = false
-		if p.Try(provider.WithRoutine(ctx), t.optionsFor(p)) == nil {
+		if p.Try(provider.WithPurpose(ctx, provider.PurposeRoutine), t.optionsFor(p)) == nil {
 			logged = t.logChange(p.AccessReport(), logged)
 		}
 	}

@@ -42,7 +42,8 @@ func FixedSerialOf(b any, zone rota.Name) FixedSerial {
 //
 // No method tries again by itself, except to send a packet again: the Publisher decides when to try again. Each
 // method has a time limit of its own. When ctx ends it returns at once, unless a name would then be left without
-// records. Errors are a *Reason if the cause is known; Write can also return ErrChanged.
+// records. ctx also has the Urgency of the call. Errors are a *Reason if the cause is known; Write can also return
+// ErrChanged.
 type Backend interface {
 	// Zone returns the zone of a name, which is the longest one that matches label by label. ctx may have a Writer.
 	Zone(ctx context.Context, name rota.Name) (rota.Name, error)
@@ -160,8 +161,6 @@ type Batch struct {
 	// MayDiffer reports whether an RRset only has to exist, and need not have the data of its Old. A backend may ignore it.
 	// Nil: every RRset must have that data.
 	MayDiffer func(rota.Key) bool `json:"-"`
-	// Interruption is set if the changes can wait for a failover.
-	Interruption *Interruption `json:"-"`
 }
 
 // EndsTrial reports whether the batch removes the fence of a write trial. Further records that a driver keeps for this fence go with it. Those

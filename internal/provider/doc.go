@@ -6,8 +6,8 @@
 //
 // # Files
 //
-//   - What a provider implements: backend.go, trial.go, requestcost.go, settings.go, reason.go, refusals.go, interruption.go
+//   - What a provider implements: backend.go, trial.go, requestcost.go, settings.go, reason.go, refusals.go
 //   - The fence record: fence.go
 //   - Records and changes: records.go, changes.go, effect.go, routed.go, addresslimit.go, protections.go
-//   - What backends get from the node: command.go, tsig.go, servicestatus.go, routine.go, failoversignal.go, writer.go
+//   - What backends get from the node: command.go, tsig.go, servicestatus.go, urgency.go, writer.go
 package provider

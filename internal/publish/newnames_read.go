@@ -97,7 +97,7 @@ type nameRead struct {
 
 // readNames finds the zones of names, and reads each zone once. A slow zone does not delay the others.
 func (p *Publisher) readNames(ctx context.Context, names []dueName) {
-	ctx = provider.WithRoutine(ctx) // These requests must leave a provider's reserve to the failovers.
+	ctx = provider.WithPurpose(ctx, provider.PurposeRoutine) // These requests must leave a provider's reserve to the failovers.
 	byZone := map[rota.Name][]dueName{}
 	var zoneless []nameRead
 	var outage *provider.Reason

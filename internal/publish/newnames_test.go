@@ -419,7 +419,7 @@ func TestRefusalEndsWhenItsHostIsRegistered(t *testing.T) {
 func TestSlowZoneDelaysNoOtherNewName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := func(ctx context.Context, zone rota.Name, _ *provider.Reading) {
-			if !provider.IsRoutine(ctx) {
+			if !provider.UrgencyOf(ctx).IsRoutine() {
 				t.Error("the read may use up the requests that are reserved for failovers")
 			}
 			if zone == "slow.test." {

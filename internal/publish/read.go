@@ -130,7 +130,7 @@ type lastRead struct {
 // Read reads the keys and stores the result. After an error it forgets all records.
 func (l *lastRead) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
 	if l.routine {
-		ctx = provider.WithRoutine(ctx)
+		ctx = provider.WithPurpose(ctx, provider.PurposeRoutine)
 	}
 	if l.wider != nil {
 		keys, l.wider = l.wider, nil

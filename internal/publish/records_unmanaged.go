@@ -173,7 +173,7 @@ func (z *zone) askForUnmanaged(ctx context.Context, d desire, keys []rota.Key) {
 		}
 	}
 	q.found, q.err = found, nil
-	ctx = provider.WithFailoverSignal(ctx, context.Background()) // The failovers of other zones go first.
+	ctx = provider.WithUrgency(ctx, provider.Urgency{}) // The failovers of other zones go first.
 	first, _ := slices.BinarySearchFunc(keys, q.next, func(k rota.Key, n rota.Name) int { return cmp.Compare(k.Name, n) })
 	for some := range slices.Chunk(slices.Concat(keys[first:], keys[:first])[:min(len(keys), unmanagedPerRound)], unmanagedPerRead) {
 		within, cancel := context.WithTimeout(ctx, unmanagedWithin)

@@ -111,7 +111,7 @@ func (z *zone) interruptionFor(g registry, changes []rota.Change) *provider.Inte
 // hurry lets the requests of a zone go before those of other zones, from a desire that may need a failover until the end
 // of its round. It also covers a round that is still running then, because the failover has to wait for that round.
 type hurry struct {
-	signal    context.Context // for provider.WithFailoverSignal
+	signal    context.Context // for provider.Urgency.Failover
 	fire      context.CancelFunc
 	failovers uint64 // how many desires have fired the signal
 }

@@ -105,7 +105,7 @@ type onlyFailovers struct {
 }
 
 func (o onlyFailovers) Write(ctx context.Context, b provider.Batch) (int, error) {
-	if b.Interruption != nil {
+	if provider.UrgencyOf(ctx).Interruption != nil {
 		return 0, &o.reason
 	}
 	return o.fake.Write(ctx, b)
@@ -221,7 +221,7 @@ type waitingReads struct {
 
 func (w waitingReads) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
 	select {
-	case <-provider.FailoverSignal(ctx).Done():
+	case <-provider.UrgencyOf(ctx).Failover.Done():
 		w.hurried.Store(true)
 	case <-time.After(20 * time.Second):
 		w.hurried.Store(false)

@@ -18,16 +18,17 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 	next := z.nextFence()
 	g := z.o.registry(z.name)
 	batch := provider.Batch{
-		Zone:         z.name,
-		Fence:        rota.Change{Old: z.fenceRecord(z.fence), New: z.fenceRecord(next)},
-		Changes:      changes,
-		Replaces:     z.replaces,
-		Retires:      z.retires,
-		Subject:      g.subject,
-		MayDiffer:    z.mismatch.mayDiffer,
-		Interruption: z.interruptionFor(g, changes),
+		Zone:      z.name,
+		Fence:     rota.Change{Old: z.fenceRecord(z.fence), New: z.fenceRecord(next)},
+		Changes:   changes,
+		Replaces:  z.replaces,
+		Retires:   z.retires,
+		Subject:   g.subject,
+		MayDiffer: z.mismatch.mayDiffer,
 	}
-	sent, err := z.send(ctx, batch)
+	urgency := provider.UrgencyOf(ctx)
+	urgency.Interruption = z.interruptionFor(g, changes)
+	sent, err := z.send(provider.WithUrgency(ctx, urgency), batch)
 	if err == nil {
 		z.markWritten(changes[:sent], next, start)
 		return sent, nil

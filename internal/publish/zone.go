@@ -182,7 +182,7 @@ func (z *zone) run(ctx context.Context) error {
 		z.steps.works()
 		d, hurry := z.newestDesireAndHurry()
 		isRoutine := routineReadIsDue && !z.needsRound(d)
-		next, err := z.publish(provider.WithFailoverSignal(ctx, hurry.signal), d, isRoutine, &backoffs)
+		next, err := z.publish(provider.WithUrgency(ctx, provider.Urgency{Failover: hurry.signal}), d, isRoutine, &backoffs)
 		switch {
 		case ctx.Err() != nil:
 			return nil

@@ -170,7 +170,7 @@ func (c *counted) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 	var full error
 	c.set(func() {
 		c.reads[zone] = append(c.reads[zone], time.Now())
-		if !provider.IsRoutine(ctx) {
+		if !provider.UrgencyOf(ctx).IsRoutine() {
 			c.urgent++
 		} else {
 			full = c.full

@@ -23,7 +23,7 @@ func TestSecondWriter(t *testing.T) {
 		r := newRoutineRun(t, dir, routineLayouts[0], false)
 		key := rota.Key{Name: rota.MustParseName("www." + nodetest.Zone), Type: rota.TypeA}
 		hasStandby := func() bool {
-			read, err := r.Servers["bind"].Backend.Read(provider.WithRoutine(t.Context()), rota.MustParseName(nodetest.Zone), []rota.Key{key})
+			read, err := r.Servers["bind"].Backend.Read(provider.WithPurpose(t.Context(), provider.PurposeRoutine), rota.MustParseName(nodetest.Zone), []rota.Key{key})
 			r.Must(err)
 			return len(read.Sets) == 1 && slices.Equal(read.Sets[0].Data, []string{routineStandby})
 		}

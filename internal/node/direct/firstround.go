@@ -98,7 +98,7 @@ func planFindings(ctx context.Context, cfg *config.Config, p *Provider, zones []
 			owners = append(owners, fence.Owner, cmp.Or(fence.ID, fence.Owner))
 		}
 	}
-	ctx = provider.WithThorough(ctx) // Only such a read asks for everything that would be in the way of a failover.
+	ctx = provider.WithPurpose(ctx, provider.PurposeThorough) // Only such a read asks for everything that would be in the way of a failover.
 	plan, err := publish.New(publish.Options{
 		Name: p.Name, Backend: p.Backend, Source: fixedState{st}, Registry: p.registry, SameType: build.SameType(cfg, p.Publisher),
 		MaxRecords: p.MaxRecords,

@@ -327,12 +327,12 @@ func TestRequestLimits(t *testing.T) {
 		if err := r.CheckLimit(t.Context(), http.MethodPatch, "/domains/a.test/rrsets/", 1); err == nil || r.CheckLimit(t.Context(), http.MethodPatch, "/domains/b.test/rrsets/", 1) != nil {
 			t.Errorf("room for a write: %v", err)
 		}
-		n, why = many(provider.WithRoutine(t.Context()), http.MethodGet, "a.test", 10*time.Second)
+		n, why = many(provider.WithPurpose(t.Context(), provider.PurposeRoutine), http.MethodGet, "a.test", 10*time.Second)
 		check("looks", n, 1500-before, why, "most of 2000 requests a day are used, and the others are reserved for changes; the next check is at 2000-01-02 00:00:01 UTC", provider.MaxAfter)
 		n, why = many(t.Context(), http.MethodGet, "a.test", 10*time.Second)
 		check("reads for changes", n, 500, why, "the limit of 2000 requests a day is reached until 2000-01-02 00:00:01 UTC", provider.MaxAfter)
 		time.Sleep(24 * time.Hour)
-		if why := send(provider.WithRoutine(t.Context()), http.MethodGet, "a.test"); why != nil {
+		if why := send(provider.WithPurpose(t.Context(), provider.PurposeRoutine), http.MethodGet, "a.test"); why != nil {
 			t.Errorf("the next day: %v", why)
 		}
 		f.Fail(providertest.Fault429, 1) // somebody else wrote to the domain

@@ -41,7 +41,7 @@ func (d *driver) learnMinTTL(ctx context.Context, zone rota.Name, records []rest
 		d.mustAsk = d.mustAsk || d.minTTLs[zone] == 0
 		d.domainsAsked = time.Time{}
 	}
-	isDue := provider.IsRoutine(ctx) && time.Since(d.domainsAsked) >= domainsEvery
+	isDue := provider.UrgencyOf(ctx).IsRoutine() && time.Since(d.domainsAsked) >= domainsEvery
 	asks := d.mustAsk || isDue
 	d.mu.Unlock()
 	if asks {

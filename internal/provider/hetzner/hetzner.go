@@ -364,7 +364,7 @@ func (h *driver) FollowWrites(ctx context.Context, zone rota.Name) (pending bool
 	var out struct {
 		Actions []hetznerAction `json:"actions"`
 	}
-	if len(asked) == 0 || !provider.IsRoutine(ctx) || h.rest.Get(ctx, "/actions", url.Values{"id": asked}, &out) != nil {
+	if len(asked) == 0 || !provider.UrgencyOf(ctx).IsRoutine() || h.rest.Get(ctx, "/actions", url.Values{"id": asked}, &out) != nil {
 		return len(asked) > 0, nil
 	}
 	runs := map[string]bool{}

@@ -143,7 +143,7 @@ func (b *testedLibDNS) test(ctx context.Context, zone rota.Name, mayResume bool)
 	if err != nil {
 		return err
 	}
-	ctx = provider.WithoutRoutine(ctx) // no write can use the reserved requests before the test ends
+	ctx = provider.WithPurpose(ctx, provider.PurposeChange) // no write can use the reserved requests before the test ends
 	err = t.run(ctx)
 	_, isFault := errors.AsType[moduleFault](err)
 	if err != nil && !isFault && ctx.Err() == nil && mayResume {
@@ -210,7 +210,7 @@ func (b *testedLibDNS) tidy(ctx context.Context, zone rota.Name) {
 		traces.hasResult = err == nil
 	}
 	if err == nil && traces.abandoned {
-		err = b.removeScratch(provider.WithRoutine(ctx), b.module, zone)
+		err = b.removeScratch(provider.WithPurpose(ctx, provider.PurposeRoutine), b.module, zone)
 	}
 	if err != nil && !isRateLimited(err) {
 		traces.failures++

@@ -95,7 +95,7 @@ func (r *Client) RenewToken() {
 func (a *accessTokens) token(ctx context.Context) (*accessToken, error) {
 	valid := func(t *accessToken) bool { return t != nil && time.Now().Before(t.end) }
 	enough := func(t *accessToken) bool {
-		return valid(t) && !t.refused.Load() && (!provider.IsRoutine(ctx) || time.Now().Before(t.renew))
+		return valid(t) && !t.refused.Load() && (!provider.UrgencyOf(ctx).IsRoutine() || time.Now().Before(t.renew))
 	}
 	if t := a.newest.Load(); enough(t) {
 		return t, nil

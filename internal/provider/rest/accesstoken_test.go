@@ -31,7 +31,7 @@ func TestAccessTokens(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		change, routine := t.Context(), provider.WithRoutine(t.Context())
+		change, routine := t.Context(), provider.WithPurpose(t.Context(), provider.PurposeRoutine)
 		for _, step := range []struct {
 			what        string
 			after       time.Duration

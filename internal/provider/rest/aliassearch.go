@@ -45,7 +45,7 @@ func (l *Backend) findAliases(ctx context.Context, zone rota.Name, targets []rot
 		return confirmed, err
 	}
 	// A write that a known alias stops needs no search. A read has to find the aliases of other targets, too.
-	stopsWrite := len(confirmed) > 0 && !provider.IsRoutine(ctx)
+	stopsWrite := len(confirmed) > 0 && !provider.UrgencyOf(ctx).IsRoutine()
 	if stopsWrite {
 		return confirmed, nil
 	}
@@ -87,7 +87,7 @@ func (l *Backend) confirmAliases(ctx context.Context, zone rota.Name, known []Re
 // lets the operator learn of them before an outage. Only a routine read looks for them, because no change waits for it.
 func (l *Backend) aliasesElsewhere(ctx context.Context, zone rota.Name, keys []rota.Key, names []rota.Name) []Record {
 	d, ok := l.Driver.(AliasingDriver)
-	if !ok || !provider.IsRoutine(ctx) || d.ListsWholeZone(ctx, zone, names) {
+	if !ok || !provider.UrgencyOf(ctx).IsRoutine() || d.ListsWholeZone(ctx, zone, names) {
 		return nil
 	}
 	var targets []rota.Key

@@ -366,7 +366,7 @@ func (l *Backend) Write(ctx context.Context, b provider.Batch) (int, error) {
 		b.Changes[i].New.TTL = max(b.Changes[i].New.TTL, l.Capabilities().MinTTL)
 	}
 	b.Fence.New.TTL = max(b.Fence.New.TTL, l.Capabilities().MinTTL)
-	ctx = provider.WithoutRoutine(ctx)
+	ctx = provider.WithPurpose(ctx, provider.PurposeChange)
 	if l, ok := l.Driver.(LimitedDriver); ok {
 		if err := l.CheckLimit(markIfBulk(ctx, b), b.Zone, 1); err != nil {
 			return n, err // before the read uses up requests
@@ -386,7 +386,7 @@ func (l *Backend) Write(ctx context.Context, b provider.Batch) (int, error) {
 	if len(b.Changes) == 0 { // after a refusal of changes, the publisher writes the fence alone
 		l.forgetIfRefused(b.Zone, err)
 	}
-	b.Changes = b.Begun()
+	b.Changes = provider.UrgencyOf(ctx).Interruption.Begun(b.Changes)
 	n = len(b.Changes)
 	if refused, some := errors.AsType[provider.NamesRefused](err); some {
 		b.Changes, _ = b.SplitRefused(refused)

@@ -304,7 +304,7 @@ func TestRequestLimitsSaid(t *testing.T) {
 			if why := get(t.Context()); why != nil {
 				t.Fatal(why)
 			}
-			if why := get(provider.WithRoutine(t.Context())); why == nil || why.After != 30*time.Second || !strings.Contains(why.Text, "reserved for changes") {
+			if why := get(provider.WithPurpose(t.Context(), provider.PurposeRoutine)); why == nil || why.After != 30*time.Second || !strings.Contains(why.Text, "reserved for changes") {
 				t.Errorf("%v: a look: %+v", c.header, why)
 			}
 			if err := r.CheckLimit(t.Context(), http.MethodGet, "/x", c.left+1); err == nil || r.CheckLimit(t.Context(), http.MethodGet, "/x", c.left) != nil {
@@ -313,7 +313,7 @@ func TestRequestLimitsSaid(t *testing.T) {
 			time.Sleep(31 * time.Second)
 			header = http.Header{"Ratelimit": {`junk;r=x, ;;=`}, "Ratelimit-Remaining": {"-1"}, "Ratelimit-Reset": {"99999999999"}} // says nothing
 			for range 2 {
-				if why := get(provider.WithRoutine(t.Context())); why != nil {
+				if why := get(provider.WithPurpose(t.Context(), provider.PurposeRoutine)); why != nil {
 					t.Errorf("%v: a look later: %v", c.header, why)
 				}
 			}

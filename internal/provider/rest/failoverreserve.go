@@ -14,19 +14,17 @@ const (
 	reservePart = 5 // a fifth; less than keptForChanges, or routine reads could stop bulk writes for ever
 )
 
-type bulkKey struct{}
-
 // markIfBulk returns the context with which the limits are checked for a batch.
 func markIfBulk(ctx context.Context, b provider.Batch) context.Context {
-	if b.Interruption == nil || len(b.Changes) < bulkFrom {
+	if provider.UrgencyOf(ctx).Interruption == nil || len(b.Changes) < bulkFrom {
 		return ctx
 	}
-	return context.WithValue(ctx, bulkKey{}, true)
+	return provider.WithPurpose(ctx, provider.PurposeBulk)
 }
 
 // checkReserve returns a reason if ctx is that of a bulk write which may not begin now.
 func checkReserve(ctx context.Context, counts []*requestCount, server string, now time.Time) *provider.Reason {
-	if ctx.Value(bulkKey{}) == nil {
+	if provider.UrgencyOf(ctx).Purpose != provider.PurposeBulk {
 		return nil
 	}
 	at := now

@@ -16,7 +16,7 @@ import (
 
 // Providers limit the requests of an account, of one kind, or for one domain. They refuse further requests for minutes or for the rest of the day.
 // Then rota could not remove an endpoint that is down. So rota counts its requests and respects the documented limits, and those in the answers.
-// A part of each limit is reserved for changes; routine requests (see provider.WithRoutine) may not use it.
+// A part of each limit is reserved for changes; routine requests (see provider.PurposeRoutine) may not use it.
 
 // Limit allows at most this number of requests in each period of this length.
 type Limit struct {
@@ -243,7 +243,7 @@ func (a *Account) CheckLimit(ctx context.Context, patience time.Duration, server
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	if at, why := nextForAll(a.find(kinds), now, provider.IsRoutine(ctx), n); at.After(now.Add(patience)) {
+	if at, why := nextForAll(a.find(kinds), now, provider.UrgencyOf(ctx).IsRoutine(), n); at.After(now.Add(patience)) {
 		return limitReached(server, why, at, now)
 	}
 	return checkReserve(ctx, a.find(kinds), server, now)
@@ -257,7 +257,7 @@ func (a *Account) WaitToSend(ctx context.Context, patience time.Duration, server
 		a.mu.Lock()
 		now := time.Now()
 		counts := a.find(kinds)
-		at, why := nextForAll(counts, now, provider.IsRoutine(ctx), 1)
+		at, why := nextForAll(counts, now, provider.UrgencyOf(ctx).IsRoutine(), 1)
 		if !at.After(now) {
 			for _, c := range counts {
 				c.count(now)

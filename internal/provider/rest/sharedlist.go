@@ -40,7 +40,7 @@ func NewSharedList[T any](request func(context.Context) (T, error)) *SharedList[
 
 // Get returns the list for a zone. The caller must not change it.
 func (s *SharedList[T]) Get(ctx context.Context, zone rota.Name) (T, error) {
-	if provider.IsRoutine(ctx) {
+	if provider.UrgencyOf(ctx).IsRoutine() {
 		select {
 		case s.turn <- struct{}{}:
 			defer func() { <-s.turn }()
@@ -48,7 +48,7 @@ func (s *SharedList[T]) Get(ctx context.Context, zone rota.Name) (T, error) {
 		}
 	}
 	s.mu.Lock()
-	if provider.IsRoutine(ctx) && s.newest.number > s.last[zone].number {
+	if provider.UrgencyOf(ctx).IsRoutine() && s.newest.number > s.last[zone].number {
 		defer s.mu.Unlock()
 		s.last[zone] = s.newest.listNumber
 		return s.newest.value, nil

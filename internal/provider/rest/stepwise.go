@@ -38,7 +38,8 @@ func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provi
 	var mu sync.Mutex // guards emptied
 	var emptied [][]rota.Change
 	replaced := replacements{s: &s, fence: b.Fence}
-	err := s.eachName(b.Fence, b.BySubject(), b.Interruption, func(changes []rota.Change) (err error) {
+	interruption := provider.UrgencyOf(ctx).Interruption
+	err := s.eachName(b.Fence, b.BySubject(), interruption, func(changes []rota.Change) (err error) {
 		switch {
 		case hasCNAME(changes):
 			err = s.replaceCNAME(b.Fence, changes)
@@ -60,7 +61,7 @@ func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provi
 	if err := s.dropReplaced(b.Fence, replaced.waiting()); err != nil {
 		return err
 	}
-	b.Changes = b.Begun()
+	b.Changes = interruption.Begun(b.Changes)
 	b.Changes, _ = b.SplitRefused(s.refused)
 	s.awaitLastStep(b)
 	s.restoreEmptied(b.Fence, emptied)

@@ -75,10 +75,10 @@ func (b *Backend) refusedAliases(ctx context.Context, zone rota.Name, keys []rot
 		}
 	}
 	out := map[rota.Name]*provider.Reason{}
-	if len(names) > 0 && provider.IsRoutine(ctx) {
+	if len(names) > 0 && provider.UrgencyOf(ctx).IsRoutine() {
 		unanswered := b.examineAliases(ctx, zone, b.dueAliases(names), setOf(keys))
 		// A server that has just stopped answers no question, and that says nothing about a name.
-		if len(unanswered) > 0 && provider.IsThorough(ctx) && b.askWhetherAlive(ctx, zone) == nil {
+		if len(unanswered) > 0 && provider.UrgencyOf(ctx).IsThorough() && b.askWhetherAlive(ctx, zone) == nil {
 			for _, reason := range unanswered {
 				out[reason.Name] = reason
 			}
@@ -115,7 +115,7 @@ func (b *Backend) examineAliases(
 	began := time.Now()
 	unanswered := make([]*provider.Reason, len(names))
 	askAboutEach(names, func(i int) {
-		if time.Since(began) >= aliasesWithin && !provider.IsThorough(ctx) {
+		if time.Since(began) >= aliasesWithin && !provider.UrgencyOf(ctx).IsThorough() {
 			return
 		}
 		refusal := b.aliasRefusal(ctx, zone, names[i], ours)

@@ -454,19 +454,19 @@ func TestRoutineReadForeseesRefusedAliases(t *testing.T) {
 	isAfterRead := func(q dns.Question) bool { return q.Qtype != dns.TypeCNAME }
 	for _, step := range []struct {
 		what    string
-		mark    func(context.Context) context.Context
+		purpose provider.Purpose
 		dropped func(dns.Question) bool
 		want    []string
 	}{
-		{"the server stops after the first read", provider.WithThorough, isAfterRead, nil},
-		{"one name gets no answer in a thorough read", provider.WithThorough, isANYOfNew, []string{"mx", "new", "sshfp"}},
-		{"one name gets no answer in a routine read", provider.WithRoutine, isANYOfNew, []string{"mx", "sshfp"}},
-		{"all is answered", provider.WithThorough, func(dns.Question) bool { return false }, []string{"mx", "sshfp"}},
-		{"the server stops after a later read", provider.WithThorough, isAfterRead, []string{"mx", "sshfp"}},
+		{"the server stops after the first read", provider.PurposeThorough, isAfterRead, nil},
+		{"one name gets no answer in a thorough read", provider.PurposeThorough, isANYOfNew, []string{"mx", "new", "sshfp"}},
+		{"one name gets no answer in a routine read", provider.PurposeRoutine, isANYOfNew, []string{"mx", "sshfp"}},
+		{"all is answered", provider.PurposeThorough, func(dns.Question) bool { return false }, []string{"mx", "sshfp"}},
+		{"the server stops after a later read", provider.PurposeThorough, isAfterRead, []string{"mx", "sshfp"}},
 	} {
 		lab.proxy.Set(dropQueries(step.dropped))
 		testhelp.Until(t, fmt.Sprint("the names ", step.want, " when ", step.what), func() bool {
-			have, err := lab.backend.Read(step.mark(t.Context()), aliasZone, keys)
+			have, err := lab.backend.Read(provider.WithPurpose(t.Context(), step.purpose), aliasZone, keys)
 			var got []string
 			for name := range have.NoAlias {
 				got = append(got, strings.TrimSuffix(name.String(), "."+aliasZone))

@@ -14,15 +14,17 @@ import (
 )
 
 // Each zone has its own goroutine, so hundreds of zones would together overflow the socket buffer of their name server.
-// A read or a single message therefore waits for its turn in one of the server's three queues:
+// A read or a single message therefore waits for its turn in one of the server's four queues:
 //
-//   - Requests that a failover waits for have their own queue, so that they never stand behind other requests.
-//   - So have the zones in whose last turn a message got no answer, so that they do not hold up the zones that work.
-//   - All other requests use the third queue.
+//   - Zones in whose last turn a message got no answer are kept apart from the zones that work. Otherwise they would
+//     hold these zones up with each new attempt, also during a failover.
+//   - In both groups, the requests that a failover waits for have their own queue, so that they never stand behind
+//     other requests. After a restart of the server, for example, every zone counts as silent.
 
 const (
 	// queueRoom is the number of queries in flight for a queue. The default socket buffer of Linux has room for about
-	// 200 queries, and BIND drops an UPDATE if 100 others are waiting (update-quota).
+	// 200 queries, which only all four queues together exceed. BIND drops an UPDATE if 100 others are waiting
+	// (update-quota).
 	queueRoom = 48
 	// failoverRoom is larger, because each round trip to a distant server counts in a failover.
 	failoverRoom = 2 * queueRoom
@@ -32,18 +34,20 @@ const (
 
 // serverQueues has the queues of one server.
 type serverQueues struct {
-	failovers, unanswered, others *semaphore.Weighted
-	silentZones                   sync.Map // has the rota.Name of each zone in whose last turn a message got no answer
+	working, silent queuePair
+	silentZones     sync.Map // has the rota.Name of each zone in whose last turn a message got no answer
 }
+
+// queuePair has the queues of one group of zones.
+type queuePair struct{ failovers, others *semaphore.Weighted }
 
 // queuesByServer has the *serverQueues of the process, because each zone of a server may have its own publisher.
 var queuesByServer sync.Map
 
 func newQueues() *serverQueues {
 	return &serverQueues{
-		failovers:  semaphore.NewWeighted(failoverRoom),
-		unanswered: semaphore.NewWeighted(queueRoom),
-		others:     semaphore.NewWeighted(queueRoom),
+		working: queuePair{failovers: semaphore.NewWeighted(failoverRoom), others: semaphore.NewWeighted(queueRoom)},
+		silent:  queuePair{failovers: semaphore.NewWeighted(queueRoom), others: semaphore.NewWeighted(queueRoom)},
 	}
 }
 
@@ -88,18 +92,19 @@ func (q *serverQueues) wait(ctx context.Context, zone rota.Name, weight int64) (
 		defer cancel()
 		ctx = limited
 	}
+	pair := q.working
 	if _, isSilent := q.silentZones.Load(zone); isSilent {
-		return q.unanswered, q.unanswered.Acquire(ctx, weight)
+		pair = q.silent
 	}
-	if failover := provider.FailoverSignal(ctx); failover.Err() == nil {
+	if failover := provider.UrgencyOf(ctx).Failover; failover.Err() == nil {
 		untilFailover, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(failover, cancel)()
-		if q.others.Acquire(untilFailover, weight) == nil {
-			return q.others, nil
+		if pair.others.Acquire(untilFailover, weight) == nil {
+			return pair.others, nil
 		}
 	}
-	return q.failovers, q.failovers.Acquire(ctx, weight)
+	return pair.failovers, pair.failovers.Acquire(ctx, weight)
 }
 
 // turnFor returns the turn of the context, or else waits for a turn for one message. The caller must call end.

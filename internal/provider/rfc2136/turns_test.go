@@ -37,11 +37,21 @@ func readZones(ctx context.Context, q *serverQueues, all *sync.WaitGroup, answer
 	synctest.Wait()
 }
 
+func takeTurn(ctx context.Context, t *testing.T, q *serverQueues) *turn {
+	t.Helper()
+	_, turn, err := q.take(ctx, "example.test.", parallelQueries)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return turn
+}
+
 func TestWaitForTurn(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		answered      bool
 		failedBefore  bool          // the other zones have already had a turn
+		isSilent      bool          // this zone got no answer in its last turn
 		failoverAfter time.Duration // 0: never
 		want          time.Duration
 	}{
@@ -49,6 +59,11 @@ func TestWaitForTurn(t *testing.T) {
 		{name: "until a failover waits", answered: true, failoverAfter: 250 * time.Millisecond, want: 250 * time.Millisecond},
 		{name: "behind zones that have just gone silent", want: 20 * resend},
 		{name: "behind zones that are known to be silent", failedBefore: true, want: 0},
+		{name: "a silent zone behind other silent zones", failedBefore: true, isSilent: true, want: 20 * resend},
+		{
+			name: "a silent zone until a failover waits", failedBefore: true, isSilent: true,
+			failoverAfter: 250 * time.Millisecond, want: 250 * time.Millisecond,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,6 +74,11 @@ func TestWaitForTurn(t *testing.T) {
 					readZones(t.Context(), q, &all, c.answered)
 					all.Wait()
 				}
+				if c.isSilent {
+					turn := takeTurn(t.Context(), t, q)
+					turn.noteLoss()
+					turn.end()
+				}
 				readZones(t.Context(), q, &all, c.answered)
 				signal, fire := context.WithCancel(t.Context())
 				defer fire()
@@ -66,17 +86,33 @@ func TestWaitForTurn(t *testing.T) {
 					time.AfterFunc(c.failoverAfter, fire)
 				}
 				start := time.Now()
-				_, turn, err := q.take(provider.WithFailoverSignal(t.Context(), signal), "example.test.", parallelQueries)
-				if err != nil {
-					t.Fatal(err)
-				}
-				turn.end()
+				takeTurn(provider.WithUrgency(t.Context(), provider.Urgency{Failover: signal}), t, q).end()
 				if waited := time.Since(start); waited != c.want {
 					t.Errorf("waited for %v, want %v", waited, c.want)
 				}
 			})
 		})
 	}
+}
+
+// Silent zones repeat their failovers until they get an answer, so they must stay out of the queue of working zones.
+func TestFailoversOfSilentZonesDelayNoWorkingZone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		signal, fire := context.WithCancel(t.Context())
+		fire()
+		failover := provider.WithUrgency(t.Context(), provider.Urgency{Failover: signal})
+		q := newQueues()
+		var all sync.WaitGroup
+		defer all.Wait()
+		readZones(failover, q, &all, false)
+		all.Wait()
+		readZones(failover, q, &all, false)
+		start := time.Now()
+		takeTurn(failover, t, q).end()
+		if waited := time.Since(start); waited != 0 {
+			t.Errorf("the failover waited for %v", waited)
+		}
+	})
 }
 
 // Each zone has its own backend here, as with publishers that are written as URLs.

@@ -50,12 +50,12 @@ func (d *driver) Protections(ctx context.Context, zone rota.Name) provider.Prote
 	d.mu.Lock()
 	known := d.protections[zone]
 	d.mu.Unlock()
-	if !provider.IsRoutine(ctx) || !known.isOutdated() {
+	if !provider.UrgencyOf(ctx).IsRoutine() || !known.isOutdated() {
 		return known.Protections
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(provider.FailoverSignal(ctx), cancel)()
+	defer context.AfterFunc(provider.UrgencyOf(ctx).Failover, cancel)()
 	found := d.askForProtections(ctx, zone, known.Protections)
 	if ctx.Err() != nil { // A failover or the caller has ended the requests, which says nothing about the zone.
 		return known.Protections
@@ -69,7 +69,7 @@ func (d *driver) Protections(ctx context.Context, zone rota.Name) provider.Prote
 // askForProtections sends both requests, because a policy may allow only one of them. After a transient error, the former
 // result of that request stays. After a refusal it does not, or its warning could never end.
 func (d *driver) askForProtections(ctx context.Context, zone rota.Name, former provider.Protections) provider.Protections {
-	if !provider.IsThorough(ctx) {
+	if !provider.UrgencyOf(ctx).IsThorough() {
 		limited, cancel := context.WithTimeout(ctx, protectionsWithin)
 		defer cancel()
 		ctx = limited

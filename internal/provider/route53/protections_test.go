@@ -147,7 +147,9 @@ func TestTransientErrorKeepsTheWarning(t *testing.T) {
 		f := newFakeRoute53(t).(*fakeRoute53)
 		f.guardrail, f.protected = "ENABLED", map[string]string{app + " A": ""}
 		d := f.Backend(t).(*rest.Backend).Driver.(*driver)
-		ask := func() provider.Protections { return d.Protections(provider.WithRoutine(t.Context()), "example.test.") }
+		ask := func() provider.Protections {
+			return d.Protections(provider.WithPurpose(t.Context(), provider.PurposeRoutine), "example.test.")
+		}
 		ask()
 		f.trouble = [3]string{"503", "ServiceUnavailable", "later"}
 		time.Sleep(protectionsEvery)

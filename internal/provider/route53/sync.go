@@ -48,7 +48,7 @@ func (d *driver) watch(zone rota.Name, c *types.ChangeInfo) {
 }
 
 func (d *driver) waitForSync(zone rota.Name, mine *route53Sync, id string) {
-	ctx, cancel := context.WithTimeout(provider.WithRoutine(context.Background()), syncWithin)
+	ctx, cancel := context.WithTimeout(provider.WithPurpose(context.Background(), provider.PurposeRoutine), syncWithin)
 	defer cancel()
 	for pause := syncFirstCheck; ; pause = min(2*pause, syncLongestPause) {
 		t := time.NewTimer(pause)

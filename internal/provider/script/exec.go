@@ -167,16 +167,17 @@ func (b *simpleExec) Write(ctx context.Context, batch provider.Batch) (int, erro
 		return n, err
 	}
 	batch, refused := b.WithoutRefusedAliases(ctx, batch)
+	urgency := provider.UrgencyOf(ctx)
 	if len(refused) == 0 {
 		err = rest.Stepwise(ctx, editor, rest.DefaultSettle, batch, held)
-		return len(batch.Begun()), err
+		return len(urgency.Interruption.Begun(batch.Changes)), err
 	}
 	if len(batch.Changes) == 0 && refused[0].RefusesName() {
 		return n, refused[0] // The script need not run for the fence alone.
 	}
 
-	batch.Interruption = nil // It would count the written changes without those of the refused names.
-	err = rest.Stepwise(ctx, editor, rest.DefaultSettle, batch, held)
+	urgency.Interruption = nil // It would count the written changes without those of the refused names.
+	err = rest.Stepwise(provider.WithUrgency(ctx, urgency), editor, rest.DefaultSettle, batch, held)
 	alsoRefused, onlyNamesFailed := errors.AsType[provider.NamesRefused](err)
 	if err != nil && !onlyNamesFailed {
 		return n, err
