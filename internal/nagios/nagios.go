@@ -136,8 +136,7 @@ func remarks(s *status.ServiceView) []string {
 	add(s.Status == selection.ServiceDisabled, "it is disabled in the configuration")
 	add(s.ExpectedDown > 0, "%d down, as expected", s.ExpectedDown)
 	add(s.Held > 0, "%d with an override", s.Held)
-	isNoProblem := s.Blocked == status.ZoneStandby || s.Blocked == status.ZoneDryRun || s.Blocked == status.ZoneReleased
-	add(isNoProblem, "%s", s.Obstacle)
+	add(s.Blocked.Traits().IsIntended, "%s", s.Obstacle)
 	return out
 }
 

@@ -134,7 +134,7 @@ func (p *cluster) heading(found []problem.Problem, v *status.VantageList) headin
 		}
 	}
 	for _, x := range found {
-		if !slices.Contains(kindsOfServices, x.Kind) {
+		if !problem.TraitsOf(x.Kind).OfServices {
 			h = newHeading(status.HeadlineOf(&x))
 			if x.Kind != problem.KindFailing && (x.Kind != problem.KindHeld || x.Publisher == "") { // else a section of the page has the details
 				h.Text = x.Subject + ": " + x.Text
@@ -353,10 +353,4 @@ func (s *Site) release(r *http.Request) (impact, error) {
 // isNamedBy reports whether a request comes from the form of this row.
 func (h heldRow) isNamedBy(r *http.Request) bool {
 	return h.Publisher == r.PostFormValue("publisher") && h.Zone == r.PostFormValue("zone")
-}
-
-// kindsOfServices are the problems that the heading of the cluster's page leaves to the pages of the services.
-var kindsOfServices = []problem.Kind{
-	problem.KindPanic, problem.KindDown, problem.KindDead, problem.KindDegraded, problem.KindWarmup,
-	problem.KindUnexpected, problem.KindFailback, problem.KindAborted, problem.KindUnrouted, problem.KindRemoved,
 }

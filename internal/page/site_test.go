@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/problem"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -107,6 +108,18 @@ func TestClusterPageOfFollower(t *testing.T) {
 		body := ask(h, http.MethodGet, "/cluster", nil).Body.String()
 		if title, sum := strings.Contains(body, "The DNS is in sync"), strings.Contains(body, "zones in sync"); title != want || sum != want {
 			t.Errorf("%s: the title says that the DNS is in sync: %v, the sum: %v", state, title, sum)
+		}
+	}
+}
+
+func TestClusterHeadingLeavesOutProblemsOfServices(t *testing.T) {
+	for kind, isHeading := range map[problem.Kind]bool{
+		problem.KindReturned: false, problem.KindDegraded: false, problem.KindSilent: true, "of a newer node": true,
+	} {
+		found := []problem.Problem{{Kind: kind, Level: problem.LevelWarning}}
+		h := new(cluster).heading(found, &status.VantageList{})
+		if (h.Title != "The DNS is in sync") != isHeading {
+			t.Errorf("%s: the heading is %q", kind, h.Title)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func (v *View) setClients(svc *rota.Service, out *ServiceView) {
 		}
 		have := z.recordsOf(svc.Name)
 		state, why := v.obstacle(publisher, z, svc, have)
-		if state != "" && (out.Blocked == "" || slices.Index(blockedOrder, state) < slices.Index(blockedOrder, out.Blocked)) {
+		if state.Traits().rank > out.Blocked.Traits().rank {
 			if out.Blocked, out.Obstacle = state, why; state != ZoneStandby {
 				out.Wanted = wantedPart(v.State, svc, publisher, have)
 			}
@@ -195,6 +195,8 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 		return z.State, fmt.Sprintf("%s has dry_run, so rota does not write there", publisher)
 	case z.State == ZoneReleased:
 		return z.State, fmt.Sprintf("somebody released %s in %s, so rota does not write there", shortName(z.Zone), publisher)
+	case !z.State.Traits().writes:
+		return z.State, text.Clean(fmt.Sprintf("%s lacks the change, and its state is %s", publisher, z.State))
 	}
 	if why := z.Waits[svc.Name]; why != "" {
 		return ZoneHeld, publisher + " waits: " + why

@@ -35,6 +35,9 @@ func TestClientsAndObstacle(t *testing.T) {
 		{"dry run", &status.PublishedZone{State: "dry-run"}, nil, "dry-run", "bind has dry_run"},
 		{"released", &status.PublishedZone{State: "released"}, old, "released", "somebody released example.org in bind"},
 		{"not written yet", &status.PublishedZone{State: "pending"}, old, "pending", "bind does not have the change yet"},
+		{"a state of a newer leader", &status.PublishedZone{State: "paused"}, old, "paused", "bind lacks the change, and its state is paused"},
+		{"as wanted in a state of a newer leader", &status.PublishedZone{State: "paused"}, wanted, "", ""},
+		{"a new leader has not begun", &status.PublishedZone{State: "standby"}, old, "pending", "bind does not have the change yet"},
 		{"no zone is known", nil, nil, "unread", "bind has not been read yet"},
 	} {
 		x.Sources.Publishers = func() []status.PublisherStatus {
@@ -52,6 +55,32 @@ func TestClientsAndObstacle(t *testing.T) {
 		s := v.Service(v.State.Service(www))
 		if string(s.Blocked) != c.blocked || !strings.HasPrefix(s.Obstacle, c.text) || (s.Obstacle == "") != (c.text == "") || !slices.Equal(s.Clients, c.have) || !slices.Equal(s.Answer, wanted) {
 			t.Errorf("%s: clients get %v, blocked %q: %q; want %v, %q: %q", c.name, s.Clients, s.Blocked, s.Obstacle, c.have, c.blocked, c.text)
+		}
+	}
+}
+
+// A state that only a newer leader knows hides no known fault, and no harmless state hides it.
+func TestWorstObstacleOfTwoPublishers(t *testing.T) {
+	for _, c := range []struct {
+		first, second, want status.ZoneState
+		isBad               bool
+	}{
+		{"failing", "paused", "failing", true},
+		{"paused", "failing", "failing", true},
+		{"pending", "paused", "paused", true},
+		{"paused", "dry-run", "paused", true},
+		{"pending", "dry-run", "dry-run", false},
+		{"pending", "in-step", "pending", false},
+	} {
+		x := statustest.NewCluster(t)
+		x.Edit(0, func(api *rota.Service, _ *rota.Spec) { api.Publish = []string{"bind", "knot"} })
+		old := []rota.RRset{statustest.Addresses(statustest.API, "192.0.2.20")}
+		x.Publisher("bind", status.PublishedZone{Zone: "example.org.", State: c.first, Records: old})
+		x.Publisher("knot", status.PublishedZone{Zone: "example.org.", State: c.second, Records: old})
+		v := x.Sources.View()
+		s := v.Service(v.State.Service(rota.MustParseName(statustest.API)))
+		if s.Blocked != c.want || status.IsBad(s) != c.isBad {
+			t.Errorf("%s and %s: blocked by %q, bad: %v; want %q, %v", c.first, c.second, s.Blocked, status.IsBad(s), c.want, c.isBad)
 		}
 	}
 }

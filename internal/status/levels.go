@@ -152,7 +152,7 @@ func levelOfService(p *problem.Problem, s *ServiceView) problem.Level {
 // something else than rota wants. A change that is about to be written is not bad, and neither is a dry run.
 func IsBad(s ServiceView) bool {
 	isNotUp := s.Status != selection.ServiceUp && s.Status != selection.ServiceDisabled
-	isStuck := s.Blocked == ZoneFailing || s.Blocked == ZoneHeld || s.Blocked == ZoneFrozen
+	isStuck := s.Blocked.Traits().isStuck
 	return s.Level == problem.LevelOutage || len(s.Unreachable) > 0 || isNotUp || isStuck && s.ClientsGetOther()
 }
 

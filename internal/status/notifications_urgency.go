@@ -31,12 +31,9 @@ var urgencyTexts = map[Urgency]string{
 // Text returns the sentence with which a message begins.
 func (u Urgency) Text() string { return urgencyTexts[u] }
 
-// handledKinds are the kinds of problems during which rota still protects the clients without a person.
-var handledKinds = []problem.Kind{problem.KindDegraded, problem.KindSilent, problem.KindFailback, problem.KindAborted}
-
 // urgency returns how soon a person must deal with one problem.
 func (f *Finding) urgency() Urgency {
-	isHandled := slices.Contains(handledKinds, f.Kind) || f.TroubleKind == rota.TroubleSilent || f.ProtectsAll
+	isHandled := problem.TraitsOf(f.Kind).Handled || f.TroubleKind == rota.TroubleSilent || f.ProtectsAll
 	switch {
 	case f.Level == problem.LevelOutage:
 		return UrgencyNow

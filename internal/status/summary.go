@@ -252,7 +252,7 @@ func (v *View) impact(svc *rota.Service, s *ServiceView, faults dnsFaults) Impac
 
 // impactOf returns the impact on a service whose name is answered. checked is what evidence.checked returns; stale means that a name server of its zone has wrong records.
 func impactOf(s *ServiceView, checked Impact, stale bool) Impact {
-	inSync := s.Blocked == "" || s.Blocked == ZoneStandby || s.Blocked == ZonePending
+	inSync := s.Blocked.Traits().InSync
 	stale = stale && s.Agreeing < s.Servers
 	usesFallback := s.ModeA == selection.ModeFallback || s.ModeAAAA == selection.ModeFallback
 	switch served := &s.Served; {

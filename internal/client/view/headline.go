@@ -89,7 +89,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 	clients := "clients"
 	named := false // whether the problem names the services
 	blocked := slices.DeleteFunc(slices.Clone(h.services), func(s status.ServiceView) bool {
-		return s.Blocked == "" || s.Blocked == status.ZoneStandby || s.Blocked == status.ZonePending // for a second after each change
+		return s.Blocked.Traits().InSync
 	})
 	overrides := h.overridesOfEndpoints()
 	switch i := slices.IndexFunc(overrides, func(o api.ListedOverride) bool { return o.Action == rota.ActionForceUp }); {

@@ -110,6 +110,9 @@ type Traits struct {
 	InMemory  bool     // it is about a past event that only the process of the leader remembers
 	FoundLate bool     // rota finds it only with its next request to the DNS, which may be minutes away
 	Doubt     bool     // while it lasts, nobody can say that names work, or will after the next failure
+
+	Handled    bool // rota still protects the clients without a person
+	OfServices bool // the pages of the services show it, so it is never the heading of the cluster's page
 }
 
 // kinds has all kinds. Problems of the same level are listed in this order.
@@ -129,18 +132,22 @@ var kinds = []Traits{
 	{
 		Kind: KindDown, Level: LevelOutage, Scope: ScopeServices, Rank: 3, On: []string{"service_down"},
 		Title: "a service is down", Is: "is DOWN", Was: "was down",
+		OfServices: true,
 	},
 	{
 		Kind: KindPanic, Level: LevelOutage, Scope: ScopeServices, Rank: 2, On: []string{"service_panic"},
 		Title: "a service is in panic", Is: "is in PANIC", Was: "was in panic",
+		OfServices: true,
 	},
 	{
 		Kind: KindDead, Level: LevelOutage, Scope: ScopePublisher, Rank: 2, On: []string{"service_panic", "service_degraded"}, Patience: PassingFor,
 		Title: "some clients get a dead address", Is: "has a dead address in the answer", Was: "had a dead address in the answer",
+		OfServices: true,
 	},
 	{
 		Kind: KindUnexpected, Level: LevelOutage, Scope: ScopeServices, On: []string{"too_many_up"},
 		Word: "too many up", Title: "too many endpoints are up", Is: "has too many endpoints up", Was: "had too many endpoints up",
+		OfServices: true,
 	},
 	{
 		Kind: KindFailing, Level: LevelWarning, Scope: ScopePublisher, On: []string{"publish_failed"}, Doubt: true, Patience: DoubtPatience,
@@ -161,6 +168,7 @@ var kinds = []Traits{
 	{
 		Kind: KindDegraded, Level: LevelWarning, Scope: ScopeServices, Rank: 1, On: []string{"service_degraded"}, Patience: RestartTime,
 		Title: "too few endpoints are up", Is: "is degraded", Was: "was degraded",
+		Handled: true, OfServices: true,
 	},
 	{
 		Kind: KindHeld, Level: LevelWarning, Scope: ScopePublisher, On: []string{"change_held"},
@@ -169,18 +177,22 @@ var kinds = []Traits{
 	{
 		Kind: KindFailback, Level: LevelWarning, Scope: ScopeServices, On: []string{"failback_waits"},
 		Title: "a failback is waiting", Is: "is waiting for a manual failback", Was: "was waiting for a manual failback",
+		Handled: true, OfServices: true,
 	},
 	{
 		Kind: KindReturned, Level: LevelWarning, Scope: ScopeServices, On: []string{"failback_waits", "service_degraded"},
 		Title: "clients have returned without a failback", Is: "has failed back without a person", Was: "had failed back without a person",
+		OfServices: true,
 	},
 	{
 		Kind: KindAborted, Level: LevelWarning, Scope: ScopeServices, On: []string{OnFailover, "service_degraded"},
 		Word: "shift ended", Title: "rota has ended a shift early", Is: "has an aborted shift", Was: "had an aborted shift",
+		Handled: true, OfServices: true,
 	},
 	{
 		Kind: KindUnrouted, Level: LevelWarning, Scope: ScopeServices, On: []string{"failover_not_ready"}, Doubt: true, Patience: DoubtPatience,
 		Word: "no route", Title: "a cluster has no route for /", Is: "may lack a front page", Was: "may have lacked a front page",
+		OfServices: true,
 	},
 	{
 		Kind: KindUnready, Level: LevelWarning, Scope: ScopeServices, On: []string{"failover_not_ready"}, Patience: DoubtPatience,
@@ -189,13 +201,14 @@ var kinds = []Traits{
 	{
 		Kind: KindSilent, Level: LevelWarning, Scope: ScopeCluster, On: []string{"vantage_silent"}, Patience: DoubtPatience,
 		Title: "a vantage does not vote", Is: "is silent", Was: "was silent",
+		Handled: true,
 	},
 	{
 		Kind: KindNode, Level: LevelWarning, Scope: ScopeCluster, On: []string{"node_trouble"}, Patience: DoubtPatience,
 		Title: "a node has a problem", Is: "has a problem", Was: "had a problem",
 	},
-	{Kind: KindWarmup, Level: LevelUnknown, Scope: ScopeServices, Title: "an endpoint has no verdict yet"},
-	{Kind: KindRemoved, Level: LevelNote, Scope: ScopeCluster}, // whoever removed the service knows it
+	{Kind: KindWarmup, Level: LevelUnknown, Scope: ScopeServices, Title: "an endpoint has no verdict yet", OfServices: true},
+	{Kind: KindRemoved, Level: LevelNote, Scope: ScopeCluster, OfServices: true}, // whoever removed the service knows it
 }
 
 // AllTraits yields the traits of each kind.
