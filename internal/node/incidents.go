@@ -5,16 +5,13 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"net/http"
 	"os"
 	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/incident"
-	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -128,7 +125,7 @@ func (k *incidentKeeper) look(ctx context.Context, observed bool) (_ bool, took 
 	ask := func(q incident.Request) (incident.Reply, error) {
 		ctx, cancel := context.WithTimeout(ctx, incidentsTimeout)
 		defer cancel()
-		return k.leader().incidents(ctx, q)
+		return incidentsCall.ask(ctx, k.leader(), q)
 	}
 	if follows && k.Follow(ask, k.events.Now()) == nil {
 		k.AddFirstProbes(k.view, k.events.Now())
@@ -138,23 +135,9 @@ func (k *incidentKeeper) look(ctx context.Context, observed bool) (_ bool, took 
 	return true, took
 }
 
-func (k *incidentKeeper) serve(_ context.Context, _ link.Identity, q incident.Request) (incident.Reply, error) {
+func (k *incidentKeeper) serve(_ context.Context, q incident.Request) (incident.Reply, error) {
 	if !k.leads() {
 		return incident.Reply{}, cluster.ErrNoLeader
 	}
 	return k.Serve(q, k.events.Now())
-}
-
-func (own *ownLog) incidents(ctx context.Context, q incident.Request) (out incident.Reply, err error) {
-	to, ok := own.raft.Leader()
-	if !ok || to.Self {
-		return out, cluster.ErrNoLeader
-	}
-	err = own.net.Call(ctx, to.ID, http.MethodPost, membership.IncidentsPath, q, &out)
-	return out, err
-}
-
-func (c leaderClient) incidents(ctx context.Context, q incident.Request) (out incident.Reply, err error) {
-	err = c.poll(ctx, standbyIncidentsPath, q, &out)
-	return out, err
 }

@@ -14,28 +14,19 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
-	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/standby"
-	"github.com/rota-dns/rota/internal/notify"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-// Requests of a standby to the holder of the Lease. All other paths are those of the API.
+// Requests of a standby to the holder of the Lease, besides those in leader_calls.go. All other paths are those of the API.
 const (
 	standbyEventPath   = "/standby/event"   // POST an event of a web page; the answer has its index
 	standbyUpdatePath  = "/standby/update"  // POST a state.Update
-	standbyConfirmPath = "/standby/confirm" // POST targets; the answer is a confirmation
 	standbyTrafficPath = "/standby/traffic" // POST a traffic.Query
-	standbyAlertsPath  = "/standby/alerts"  // POST a notify.Handover
 	standbyStoredPath  = "/standby/stored"  // POST: waits until all events are stored, and answers with the index of the last
-
-	standbyIncidentsPath = "/standby/incidents" // POST an incident.Request
-	standbyFailoverPath  = "/standby/readiness" // POST a failoverRequest
-	standbyFactsPath     = "/standby/facts"     // POST a leaderfacts.Request
 
 	callerHeader = "Rota-Caller" // the auth.Caller of a request to the API, as JSON
 )
@@ -85,16 +76,10 @@ func (own *ownLog) standbyHandler() http.Handler {
 	mux.Handle("POST "+standbyUpdatePath, handleJSON(func(ctx context.Context, x state.Update) (struct{}, error) {
 		return struct{}{}, updater{n.mode, n.freeze}.Append(ctx, &x)
 	}))
-	mux.Handle("POST "+standbyConfirmPath, handleJSON(own.confirm))
 	mux.Handle("POST "+standbyTrafficPath, handleJSON(n.ownTraffic))
-	mux.Handle("POST "+standbyAlertsPath, handleJSON(func(ctx context.Context, h notify.Handover) (struct{}, error) {
-		return struct{}{}, n.notifier.Adopt(ctx, h)
-	}))
-	mux.Handle("POST "+standbyIncidentsPath, handleJSON(func(_ context.Context, q incident.Request) (incident.Reply, error) {
-		return n.incidents.Serve(q, n.mode.Now())
-	}))
-	mux.Handle("POST "+standbyFailoverPath, handleJSON(n.failover.answer))
-	mux.Handle("POST "+standbyFactsPath, handleJSON(n.factsServer.Answer))
+	for _, h := range own.leaderHandlers() {
+		mux.Handle("POST "+h.leasePath, h.forStandbys)
+	}
 	mux.Handle("POST "+standbyStoredPath, handleJSON(func(ctx context.Context, _ struct{}) (uint64, error) {
 		index := own.raft.State().Index()
 		return index, own.storage.awaitStored(ctx, index)
@@ -222,11 +207,6 @@ func (c leaderClient) Append(ctx context.Context, x *state.Update) error {
 func (c leaderClient) Spread(ctx context.Context) error {
 	_ = clock.Pause(ctx, standbyDelay, nil) // this standby knows the update from the stored state, which the others read, too
 	return nil
-}
-
-func (c leaderClient) confirm(ctx context.Context, targets []rota.TargetID) (out confirmation, err error) {
-	err = c.call(ctx, standbyConfirmPath, targets, &out)
-	return out, err
 }
 
 func (c leaderClient) passOn(w http.ResponseWriter, r *http.Request) bool {

@@ -9,14 +9,11 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/node/leaderfacts"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -40,16 +37,8 @@ type leaderAccess interface {
 
 	// order appends an event for a client that waits, and returns when this node answers with it.
 	order(context.Context, state.Event) (state.Event, error)
-	// confirm asks whether present votes confirm the leader's verdicts on sorted targets.
-	confirm(context.Context, []rota.TargetID) (confirmation, error)
-	// handOverAlerts is notify.Unstored.ToLeader.
-	handOverAlerts(context.Context, notify.Handover) error
-	// incidents is incident.Journal.Serve.
-	incidents(context.Context, incident.Request) (incident.Reply, error)
-	// failoverReport is failoverKeeper.answer.
-	failoverReport(context.Context, failoverRequest) (failoverReply, error)
-	// facts is leaderfacts.Server.Answer.
-	facts(context.Context, leaderfacts.Request) (leaderfacts.Reply, error)
+	// send is for leaderCall.ask.
+	send(ctx context.Context, route leaderRoute, in, out any) error
 	// passOn is api.Options.ToLeader.
 	passOn(http.ResponseWriter, *http.Request) bool
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"net/http"
 	"reflect"
 	"slices"
 	"sync"
@@ -12,9 +11,7 @@ import (
 	"weak"
 
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/evidence"
-	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -170,7 +167,7 @@ func (k *failoverKeeper) copyFromLeader(ctx context.Context) error {
 	if last := k.report(); last != nil {
 		q.Has = last.Changed
 	}
-	reply, err := k.leader().failoverReport(ctx, q)
+	reply, err := failoverCall.ask(ctx, k.leader(), q)
 	if err != nil || reply.Report == nil {
 		return err
 	}
@@ -192,10 +189,6 @@ func (k *failoverKeeper) answer(_ context.Context, q failoverRequest) (failoverR
 		return failoverReply{}, nil
 	}
 	return kept.reply(), nil
-}
-
-func (k *failoverKeeper) serve(ctx context.Context, _ link.Identity, q failoverRequest) (failoverReply, error) {
-	return k.answer(ctx, q)
 }
 
 // maxCopyBytes leaves room for the counts in the 1 MiB that every release accepts as a reply.
@@ -228,20 +221,6 @@ func replyWith(r status.FailoverReport) failoverReply {
 func jsonSize(r status.FailoverReport) int {
 	b, _ := json.Marshal(r) // texts and numbers cause no error
 	return len(b)
-}
-
-func (own *ownLog) failoverReport(ctx context.Context, q failoverRequest) (out failoverReply, err error) {
-	to, ok := own.raft.Leader()
-	if !ok || to.Self {
-		return out, cluster.ErrNoLeader
-	}
-	err = own.net.Call(ctx, to.ID, http.MethodPost, membership.FailoverPath, q, &out)
-	return out, err
-}
-
-func (c leaderClient) failoverReport(ctx context.Context, q failoverRequest) (out failoverReply, err error) {
-	err = c.poll(ctx, standbyFailoverPath, q, &out)
-	return out, err
 }
 
 // rejudgeAfter is how long a judgment lasts while nothing but the time changes, as when a certificate nears its end.

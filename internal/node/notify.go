@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"iter"
 	"log/slog"
-	"net/http"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -20,10 +19,8 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/incident"
-	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/evidence"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
@@ -187,23 +184,14 @@ func (n *notifications) unstored() *notify.Unstored {
 				n.log.Warn("sent alerts are not stored yet, so they may not be resolved after a restart", "receiver", receiver, "err", err)
 			}
 		},
-		ToLeader: n.mode.leader().handOverAlerts,
+		ToLeader: func(ctx context.Context, h notify.Handover) error {
+			_, err := alertsCall.ask(ctx, n.mode.leader(), h) // a new leader's own Notifier takes them when its term begins
+			return err
+		},
 	}
 }
 
-func (own *ownLog) handOverAlerts(ctx context.Context, h notify.Handover) error {
-	to, ok := own.raft.Leader()
-	if !ok || to.Self { // its own Notifier takes them when the term begins
-		return cluster.ErrNoLeader
-	}
-	return own.net.Call(ctx, to.ID, http.MethodPost, membership.AlertsPath, h, nil)
-}
-
-func (c leaderClient) handOverAlerts(ctx context.Context, h notify.Handover) error {
-	return c.call(ctx, standbyAlertsPath, h, nil)
-}
-
-func (n *notifications) serveAlerts(ctx context.Context, _ link.Identity, h notify.Handover) (struct{}, error) {
+func (n *notifications) serveAlerts(ctx context.Context, h notify.Handover) (struct{}, error) {
 	return struct{}{}, n.Adopt(ctx, h)
 }
 

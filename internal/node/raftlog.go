@@ -14,7 +14,6 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/apiservices"
 	"github.com/rota-dns/rota/internal/node/build"
@@ -190,18 +189,16 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("POST "+membership.SelfReportPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.reporting.takeSelfReport)))
 	mux.HandleFunc("POST "+membership.AnswersPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.updates.serveAnswers)))
 	mux.HandleFunc("POST "+membership.IndexPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.requests.ServeIndex)))
-	mux.HandleFunc("POST "+membership.ConfirmPath, own.members.MembersOnly(membership.NodeHandler(maxConfirmRequest, own.serveConfirm)))
 	mux.HandleFunc("POST "+membership.StallPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.serveStall)))
 	mux.HandleFunc("GET "+membership.StatePath, own.members.MembersOnly(own.serveState))
 	mux.HandleFunc("GET "+membership.AlonePath, own.members.MembersOnly(own.serveAlone))
 	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(own.handover.serveReach))
-	mux.HandleFunc("POST "+membership.AlertsPath, own.members.MembersOnly(membership.NodeHandler(2*state.MaxToldMemory, n.notifier.serveAlerts)))
 	mux.HandleFunc("POST "+membership.TrafficPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.serveTraffic)))
-	mux.HandleFunc("POST "+membership.IncidentsPath, own.members.MembersOnly(membership.NodeHandler(2*incident.MaxBytes, n.incidents.serve)))
-	mux.HandleFunc("POST "+membership.FailoverPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.failover.serve)))
-	mux.HandleFunc("POST "+membership.FactsPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.serveFacts)))
 	mux.HandleFunc("POST "+parentPath, own.members.MembersOnly(membership.NodeHandler(zonekeys.MaxRequest, n.serveParent)))
 	mux.HandleFunc("POST "+zonekeys.Path, serveKeys(own.members, n.keys))
+	for _, h := range own.leaderHandlers() {
+		mux.HandleFunc("POST "+h.raftPath, own.members.MembersOnly(h.forMembers))
+	}
 	own.members.Serve(mux, n.apiCertificate)
 	return nil
 }

@@ -7,14 +7,10 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/link"
-	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -166,7 +162,7 @@ func (s *localSync) confirm(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	s.asked = true
-	c, err := s.leader().confirm(ctx, targets)
+	c, err := askToConfirm(ctx, s.leader(), targets)
 	if err != nil {
 		c = confirmation{}
 	}
@@ -174,19 +170,17 @@ func (s *localSync) confirm(ctx context.Context) {
 	l.decide(func() { l.confirmation = c })
 }
 
-func (own *ownLog) confirm(ctx context.Context, targets []rota.TargetID) (c confirmation, err error) {
-	switch leader, ok := own.raft.Leader(); {
-	case !ok:
-		err = cluster.ErrNoLeader
-	case leader.Self:
-		c, err = own.serveConfirm(ctx, link.Identity{}, targets)
-	default:
-		err = own.net.Call(ctx, leader.ID, http.MethodPost, membership.ConfirmPath, targets, &c)
+// askToConfirm is confirmCall, also for a node that has become the leader itself.
+func askToConfirm(ctx context.Context, access leaderAccess, targets []rota.TargetID) (confirmation, error) {
+	if own, hasLog := access.(*ownLog); hasLog {
+		if leader, ok := own.raft.Leader(); ok && leader.Self {
+			return own.serveConfirm(ctx, targets)
+		}
 	}
-	return c, err
+	return confirmCall.ask(ctx, access, targets)
 }
 
-func (own *ownLog) serveConfirm(_ context.Context, _ link.Identity, targets []rota.TargetID) (confirmation, error) {
+func (own *ownLog) serveConfirm(_ context.Context, targets []rota.TargetID) (confirmation, error) {
 	st := own.raft.State()
 	confirmed := leader.NewBallot(st, own.raft.Reports(), own.raft.Clock()).Confirmed()
 	open := func(id rota.TargetID) bool {

@@ -92,7 +92,7 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 	last := cl.AwaitFollower()
 	cl.Await("the leader confirms its verdicts", func() bool {
 		targets := last.State().Targets()
-		c, err := inside(last).mode.leader().confirm(t.Context(), []rota.TargetID{targets[0].ID, targets[1].ID})
+		c, err := askToConfirm(t.Context(), inside(last).mode.leader(), []rota.TargetID{targets[0].ID, targets[1].ID})
 		return err == nil && c.covers(nil, last.State())
 	})
 	cl.Nodes[1-last.Index].End()

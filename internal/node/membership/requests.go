@@ -34,9 +34,7 @@ const (
 	AnswersPath      = "/v1/answers" // POST the index of an event: waits until the name server answers with it
 	IndexPath        = "/v1/index"
 	TrafficPath      = "/v1/traffic" // POST a traffic.Query
-	AlertsPath       = "/v1/alerts"  // POST a notify.Handover to the leader
 	AlonePath        = "/v1/alone"   // GET: whether the node still decides alone
-	ConfirmPath      = "/v1/confirm" // POST targets to the leader: whether reports confirm its verdicts on them
 	membersPath      = "/v1/members" // GET the members that the node knows
 	movedPath        = "/v1/moved"   // POST a moveNotice: addresses of nodes that have moved
 	otherClusterPath = "/v1/met"     // POST an otherClusterNotice: there is another cluster with the same id
@@ -44,11 +42,8 @@ const (
 	clockPath        = "/v1/clock"   // GET a clockReading
 	RenewPath        = "/v1/renew"   // POST a certificate request, for a new certificate
 
-	StatePath     = "/v1/state"     // GET the leader's state, if its index is above the parameter after
-	IncidentsPath = "/v1/incidents" // POST an incident.Request to the leader
-	FailoverPath  = "/v1/readiness" // POST to the leader, for its report on the next failovers
-	FactsPath     = "/v1/facts"     // POST a leaderfacts.Request to the leader
-	StallPath     = "/v1/stall"     // POST by the leader: a cluster.LeaderStall
+	StatePath = "/v1/state" // GET the leader's state, if its index is above the parameter after
+	StallPath = "/v1/stall" // POST by the leader: a cluster.LeaderStall
 
 	SelfReportPath = "/v1/say"      // POST a state.EndpointReport to the leader: the report of an endpoint about itself
 	RegisterPath   = "/v1/register" // POST an api.RegisterRequest: the host of an agent
