@@ -265,7 +265,7 @@ func newServer(o Options) (*Server, error) {
 	s.Reader = newReader(o)
 	s.Writer = &Writer{
 		source: o.Source, log: o.Log, appendEvent: o.Append, now: o.Now, cluster: o.Cluster,
-		view: s.Reader.OwnView, viewForReply: s.Reader.viewWithLeader,
+		ownView: s.Reader.OwnView, viewForReply: s.Reader.viewWithLeader,
 		appendHere: o.AppendHere, decidesHere: o.DecidesHere, freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
 		readsFile: o.ReadsConfig, skipped: o.Skipped,
 	}
@@ -276,7 +276,7 @@ func newServer(o Options) (*Server, error) {
 	s.Diagnostics = &Diagnostics{
 		askNodes: o.Traffic, counting: make(chan struct{}, maxCounting),
 		writeReplay: o.Replay, replaying: make(chan struct{}, 1),
-		view: s.Reader.OwnView, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, askParent: o.ParentDS, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,
+		ownView: s.Reader.OwnView, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, askParent: o.ParentDS, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,
 		planning: make(chan struct{}, 1), asking: make(chan struct{}, 1), probing: make(chan struct{}, maxProbingNow), telling: make(chan struct{}, 1),
 	}
 	s.Forecaster = &Forecaster{reader: s.Reader, order: s.Writer.requestedOrder, simulate: o.WhatIf, running: make(chan struct{}, 1)}

@@ -17,7 +17,7 @@ import (
 
 // Diagnostics answers requests that make work for other machines, and limits how many run at once. A function is nil if Options lacks it.
 type Diagnostics struct {
-	view          func() *status.View
+	ownView       func() status.OwnView
 	history       func(after uint64, limit int) []explain.Record
 	makePlans     PlanFunc
 	queryServers  func(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error)
@@ -35,6 +35,8 @@ type Diagnostics struct {
 	replaying chan struct{} // has a token while a replay is written
 	counting  chan struct{} // has a token for each request for counted answers
 }
+
+func (s *Diagnostics) view() *status.View { return s.ownView().View() }
 
 // ProbedNow is the result of one probe that somebody asked for.
 type ProbedNow struct {

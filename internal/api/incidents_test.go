@@ -16,7 +16,7 @@ func TestIncidentsOfALimitedToken(t *testing.T) {
 	x.FailAll(time.Second, "192.0.2.20", "203.0.113.24")
 	o := optionsOf(x)
 	o.Incidents = new(incident.Journal)
-	o.Incidents.Observe(x.Sources.View())
+	o.Incidents.Observe(x.Sources.OwnView())
 	id := o.Incidents.List(incident.Query{Service: "api.example.org."}, o.Now())[0].ID
 	for _, c := range []struct {
 		limit       rota.Name

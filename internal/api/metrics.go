@@ -182,7 +182,7 @@ func (c *Collector) WriteMetrics(w MetricWriter) {
 
 	vs := v.Vantages(c.o.VantageStats())
 	disagreements := v.CountOpinions(vs.Items)
-	if v.HasAllReports {
+	if v.Leads {
 		w.Gauge("rota_vantage_voting", "Votes that count now.", float64(vs.Voting))
 	}
 	w.Gauge("rota_vantage_quorum", "Votes that a change of verdict needs.", float64(vs.Need))
@@ -260,7 +260,7 @@ func (c *Collector) vantage(v *status.View, x status.VantageView, w MetricWriter
 	}
 	w.Time("rota_vantage_last_report_timestamp_seconds", "When the vantage was last heard; 0: never.", x.Report, labels...)
 	w.Bool("rota_vantage_abstains", "1 while it does not trust its own eyes and has no vote.", x.State == status.VantageAbstaining, labels...)
-	if !v.HasAllReports {
+	if !v.Leads {
 		return
 	}
 	w.Gauge("rota_vantage_failing_targets", "Targets that it holds up and that failed and are not forgiven yet.", float64(x.Failing), labels...)
@@ -368,7 +368,7 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 	w.Gauge("rota_service_unlearnt_endpoints", "Endpoints of which an exporter, an agent or a command does not say how they are.", float64(unlearnt), "service", name)
 	w.Bool("rota_service_disabled", "1 while neither verdicts nor time change its answer.", svc.Disabled, "service", name)
 	w.Gauge("rota_service_published_endpoints", "Endpoints whose addresses publishers get.", float64(published), "service", name)
-	if v.HasAllReports {
+	if v.Leads {
 		w.Gauge("rota_service_split_endpoints", "Endpoints on which vantages disagree, some up and some down, without those of which a person has spoken.", float64(split), "service", name)
 	}
 	w.Gauge("rota_service_dead_addresses", "Addresses that clients get although they fail their checks.", float64(len(v.DeadAddresses(svc))), "service", name)

@@ -23,7 +23,6 @@ import (
 type Reader struct {
 	o       Options
 	sources status.Sources
-	own     status.Sources              // without the copy of the leader's facts
 	clients atomic.Pointer[clients.Map] // the last one that explained a client
 }
 
@@ -32,13 +31,11 @@ func newReader(o Options) *Reader {
 	s.sources = status.Sources{
 		Node: o.Node, Now: o.Now, State: o.LocalState, Records: s.Records, Reports: o.Reports, Cluster: o.Cluster,
 		Publishers: o.Publishers, NameServer: o.NameServer, Proof: o.Proof, Agreement: o.Agreement, Probes: o.Probes, Cuts: o.Cuts,
-		FirstFailure: o.FirstFailure, VantageStats: o.VantageStats,
+		FirstFailure: o.FirstFailure, VantageStats: o.VantageStats, Leader: o.LeaderFacts,
 		LastSeen: o.LastSeen, Removal: o.Removal, Unstable: o.Unstable, Failover: o.Failover, Judge: o.Judge,
 		Frozen: o.Frozen, Answered: o.Answered, OrdersHere: o.AppendHere != nil,
 		SiteCountries: o.SiteCountries, OldTTLs: o.OldTTLs, Repeating: o.Repeating, Crashing: o.Crashing, CutOff: o.CutOff,
 	}
-	s.own = s.sources
-	s.sources.Leader = o.LeaderFacts
 	return s
 }
 
@@ -46,7 +43,7 @@ func newReader(o Options) *Reader {
 func (s *Reader) View() *status.View { return s.sources.View() }
 
 // OwnView returns what this node knows by itself. Whatever decides, records or notifies uses this view.
-func (s *Reader) OwnView() *status.View { return s.own.View() }
+func (s *Reader) OwnView() status.OwnView { return s.sources.OwnView() }
 
 // AskLeader is Options.AskLeader. The server calls it before each request that only reads.
 func (s *Reader) AskLeader(ctx context.Context) { s.o.AskLeader(ctx) }

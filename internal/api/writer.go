@@ -35,9 +35,11 @@ type Writer struct {
 	readsFile   func() bool
 	skipped     func() []string
 
-	view         func() *status.View                              // for decisions, which never depend on a copy of the leader's facts
-	viewForReply func(context.Context, *status.View) *status.View // adds that copy to a view
+	ownView      func() status.OwnView                            // for decisions
+	viewForReply func(context.Context, *status.View) *status.View // adds the copy of the leader's facts to a view
 }
+
+func (s *Writer) view() *status.View { return s.ownView().View() }
 
 // takesOrders returns an error if another cluster with the same id writes to the DNS: orders here would change nothing.
 // The error names the nodes of that cluster.

@@ -162,7 +162,7 @@ func (j *Journal) Follow(ask func(Request) (Reply, error), now time.Time) error 
 
 // AddFirstProbes adds a follower's first failed probe to the new rows that have none. The leader's own probes may pass,
 // as in a site without its uplink. The next Follow tells the leader.
-func (j *Journal) AddFirstProbes(view func() *status.View, now time.Time) {
+func (j *Journal) AddFirstProbes(view func() status.OwnView, now time.Time) {
 	view = sync.OnceValue(view)
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -173,7 +173,7 @@ func (j *Journal) AddFirstProbes(view func() *status.View, now time.Time) {
 	}
 }
 
-func (e *entry) addFirstProbes(view func() *status.View, now time.Time) {
+func (e *entry) addFirstProbes(view func() status.OwnView, now time.Time) {
 	probed := map[*result]*result{}
 	for i := range e.Rows {
 		r := &e.Rows[i]

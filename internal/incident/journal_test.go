@@ -44,7 +44,7 @@ func (n *night) now() time.Time { return statustest.Start.Add(n.passed) }
 
 func (n *night) wait(d time.Duration) {
 	n.passed += d
-	n.journal.Observe(n.Sources.View())
+	n.journal.Observe(n.Sources.OwnView())
 }
 
 func (n *night) fail(after time.Duration, addresses ...string) {
@@ -455,7 +455,7 @@ func TestLookDuringTheWarmUpCopiesFewServices(t *testing.T) {
 			spec.Services = append(spec.Services, statustest.Service(fmt.Sprintf("s%05d.example.org", i), "10.0.0.1", "10.0.0.2"))
 		}
 		n.Must(t, state.Event{At: n.now(), Kind: state.EventSpec, Spec: spec})
-		view := n.Sources.View()
+		view := n.Sources.OwnView()
 		return testing.AllocsPerRun(1, func() { n.journal.Observe(view) })
 	}
 	if more := allocations(3000) - allocations(1000); more > 1000 {

@@ -11,15 +11,16 @@ import (
 )
 
 // Observe records one moment. Only one goroutine may call it.
-func (j *Journal) Observe(v *status.View) {
+func (j *Journal) Observe(own status.OwnView) {
+	v := own.View()
 	causes := v.FaultsByCause(j.watched()) // it takes the longest, and readers need not wait for it
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.started = cmp.Or(j.started, v.Now); j.since.IsZero() || j.leads && !v.HasAllReports {
+	if j.started = cmp.Or(j.started, v.Now); j.since.IsZero() || j.leads && !v.Leads {
 		j.knowsSince = v.Now
 	}
-	if j.since.IsZero() || j.leads != v.HasAllReports {
-		j.since, j.leads = v.Now, v.HasAllReports
+	if j.since.IsZero() || j.leads != v.Leads {
+		j.since, j.leads = v.Now, v.Leads
 	}
 	m := newMoment(j, v)
 	m.mayHitMore = status.MayHitMore(causes)

@@ -37,7 +37,7 @@ type incidentKeeper struct {
 	surge  *surge
 	leads  func() bool
 	leader func() leaderAccess
-	view   func() *status.View
+	view   func() status.OwnView
 
 	looked lifecycle.Signal
 }

@@ -27,6 +27,7 @@ func (own *ownLog) lead(ctx context.Context) error {
 		own.reporting.agentsChanged.Fire()
 		defer func() {
 			n.leadingTerm.Store(0)
+			n.factsServer.Forget()
 			n.decisionsChanged.Fire()
 			own.reporting.agentsChanged.Fire()
 		}()

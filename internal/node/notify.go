@@ -45,7 +45,7 @@ type notifications struct {
 	shared      bool // see notify.Topic.Shared
 	current     *currentConfig
 	leadingTerm *atomic.Uint64
-	status      func() *status.View
+	status      func() status.OwnView
 	cluster     func() status.ClusterStatus
 	local       *localDecider
 	line        ownLine

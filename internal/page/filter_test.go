@@ -236,7 +236,7 @@ func TestFilterFindsTheFailoverOfEachName(t *testing.T) {
 	src.records = nil
 	judge(t, src, rota.Down, "192.0.2.10")
 	sources := status.Sources{State: src.State, Now: func() time.Time { return start }}
-	journal.Observe(sources.View())
+	journal.Observe(sources.OwnView())
 	for query, want := range queries {
 		page := load(h, "/events?q="+url.QueryEscape(query))
 		for _, what := range []string{"event", "incident"} {

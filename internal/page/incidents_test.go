@@ -16,7 +16,7 @@ func TestIncidentsOnPages(t *testing.T) {
 	var journal incident.Journal
 	src, h := siteWith(t, 2, func(o *api.Options) { o.Incidents = &journal })
 	sources := status.Sources{State: src.State, Now: func() time.Time { return start }}
-	journal.Observe(sources.View())
+	journal.Observe(sources.OwnView())
 	link := "incidents/" + journal.List(incident.Query{Service: "s00000.example.org."}, start)[0].ID
 	for path, texts := range map[string][]string{
 		"":                                   {link, "Ongoing"},

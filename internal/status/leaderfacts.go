@@ -33,8 +33,8 @@ type LeaderFacts struct {
 }
 
 // LeaderFacts returns the facts for the other nodes. It returns nil unless this node leads, and shows the committed state.
-func (v *View) LeaderFacts() *LeaderFacts {
-	if !v.HasAllReports || v.copied != nil || v.State.IsLocal() {
+func (v OwnView) LeaderFacts() *LeaderFacts {
+	if !v.Leads || v.State.IsLocal() {
 		return nil
 	}
 	f := &LeaderFacts{

@@ -153,7 +153,7 @@ func (v *View) whyNotCalledReady(s *ServiceFailover) string {
 		return text.Clean(pending.Evidence)
 	case s.State == readiness.Unknown:
 		return "the service is waiting for its first verdicts"
-	case v.failover == nil && v.HasAllReports && !v.HasCopy():
+	case v.failover == nil && v.Leads:
 		return "this node has not judged the services yet"
 	case v.failover == nil && v.leader != "":
 		return "the leader " + v.leader + " has not sent its judgment yet"

@@ -29,7 +29,8 @@ type evidence struct {
 	dissent  *dissent                           // nil: not needed yet
 
 	aloneFor      []string // as in ClusterHealth
-	HasAllReports bool     // this node leads, or has a copy of the leader's facts
+	Leads         bool     // this node leads, or is in no cluster
+	HasAllReports bool     // it leads, or the view has a copy of the leader's facts
 	leader        string   // the node that leads, if it is another one; empty: there is no leader
 	Removed       bool     // this node was removed from the cluster
 	undecided     string   // why no new verdict reaches this node, after "because"; empty: they do
@@ -55,7 +56,7 @@ type Sources struct {
 	Cluster func() ClusterStatus
 
 	// Leader returns a recent copy of the leader's facts that fits a state, or nil. It then replaces what this node knows
-	// of the reports, the publishers and their name servers. Leave it nil for a view on which an action depends.
+	// of the reports, the publishers and their name servers. An OwnView never has this copy.
 	Leader func(*state.State) *LeaderFacts
 
 	VantageStats func() []cluster.VantageStats // counters of the vantages that have reported to this node
@@ -112,10 +113,26 @@ type View struct {
 	serviceView func(*rota.Service) ServiceView // nil: not needed yet
 }
 
-// View returns the view of this moment.
+// OwnView is a view without the copy of the leader's facts. Code that decides, records or notifies takes this type,
+// because the copy exists only while somebody asks. Only Sources.OwnView makes a usable value.
+type OwnView struct{ *anyView }
+
+// anyView keeps the field of an OwnView unexported, so that no other package can put a view with the copy into it.
+type anyView = View
+
+// View returns the view for functions that work with either kind.
+func (v OwnView) View() *View { return v.anyView }
+
+// OwnView returns what this node knows by itself at this moment.
+func (s *Sources) OwnView() OwnView { return OwnView{s.view(s.State(), nil)} }
+
+// View returns what this node shows at this moment. That includes the copy of the leader's facts, if there is one.
 func (s *Sources) View() *View {
 	st := s.State()
-	copied := s.CopiedFacts(st)
+	return s.view(st, s.CopiedFacts(st))
+}
+
+func (s *Sources) view(st *state.State, copied *LeaderFacts) *View {
 	if copied != nil {
 		s = s.with(copied)
 	}
@@ -150,7 +167,7 @@ func (s *Sources) View() *View {
 		v.failover = s.Failover()
 	}
 	v.readCluster(s.Cluster)
-	v.HasAllReports = v.HasAllReports || copied != nil
+	v.HasAllReports = v.Leads || copied != nil
 	if s.Frozen != nil && s.Answered != nil {
 		v.nodeFreeze, v.answered = s.Frozen(), s.Answered()
 	}
@@ -230,14 +247,14 @@ func (v *View) Freeze() *FreezeView {
 // tooFewVotes is a reason why there is no new verdict.
 const tooFewVotes = "too few vantages vote"
 
-// readCluster sets whether this node receives the reports of all vantages: it does if it leads, or if it runs alone.
+// readCluster sets what follows from the role of this node.
 func (v *evidence) readCluster(cluster func() ClusterStatus) {
 	if cluster == nil {
-		v.HasAllReports = true
+		v.Leads = true
 		return
 	}
 	c := cluster()
-	v.HasAllReports, v.Removed = c.Leading, c.Removed
+	v.Leads, v.Removed = c.Leading, c.Removed
 	v.members = c.Members
 	v.readNodeFaults(c.Troubles)
 	v.alone, v.aloneFor = !c.AloneSince.IsZero(), c.AloneFor

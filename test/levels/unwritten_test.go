@@ -139,7 +139,7 @@ func followOwnReport(x *cluster) {
 func allOutputs(t *testing.T, x *cluster) string {
 	views := viewsOfName(t, x)
 	var journal incident.Journal
-	journal.Observe(x.Sources.View())
+	journal.Observe(x.Sources.OwnView())
 	for _, each := range journal.List(incident.Query{}, x.Sources.Now()) {
 		views["incidents"] += each.Text()
 	}

@@ -32,7 +32,7 @@ type pair struct {
 func inPair(t *testing.T, test func(*testing.T, *pair)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &pair{leader: statustest.NewCluster(t), follower: statustest.NewCluster(t), delay: 10 * time.Millisecond}
-		server := &Server{View: p.leader.Sources.View, Records: p.leader.Records}
+		server := &Server{View: p.leader.Sources.OwnView, Records: p.leader.Records}
 		p.Copier = NewCopier(Options{
 			Log: slog.New(slog.DiscardHandler), Events: logWithClock{p.follower.Log}, Leads: func() bool { return false },
 			Call: func(ctx context.Context, q Request) (Reply, error) {

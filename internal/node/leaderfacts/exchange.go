@@ -83,7 +83,7 @@ func (r Reply) decode() (*message, error) {
 
 // Server answers the requests of the other nodes while this node leads.
 type Server struct {
-	View    func() *status.View // of what this node knows itself
+	View    func() status.OwnView
 	Records func(after uint64, limit int) []explain.Record
 
 	mu       sync.Mutex // guards the fields below, which only save work
@@ -102,6 +102,14 @@ func (s *Server) Answer(_ context.Context, q Request) (Reply, error) {
 	m := s.messageOf(facts, v.State, q)
 	m.Needs = lastDecision(s.Records(q.Index, 0), facts.Index)
 	return m.encode()
+}
+
+// Forget frees what the server has kept to save work. Call it at the end of a term, because the records of 100,000
+// services would otherwise stay in the memory of a follower.
+func (s *Server) Forget() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.table, s.records, s.opinions = nil, nil, nil
 }
 
 // lastDecision returns the last event up to an index that may have changed an answer or a verdict, or 0. A standby under

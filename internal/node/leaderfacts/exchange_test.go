@@ -113,6 +113,23 @@ func exchange(t *testing.T, s *Server, h *holdings, st *state.State, f *status.L
 	}
 }
 
+func TestFormerLeaderFreesItsRecords(t *testing.T) {
+	st, facts := manyServices(t, 10)
+	server, held := &Server{}, &holdings{}
+	exchange(t, server, held, st, facts)
+	if len(server.records) == 0 {
+		t.Fatal("the leader has kept no records")
+	}
+	server.Forget()
+	if server.table != nil || len(server.records)+len(server.opinions) > 0 {
+		t.Error("the former leader still has its lists")
+	}
+	copied, _ := exchange(t, server, held, st, facts)
+	if got, want := copied.Publishers[0].Zones[0].Records, facts.Publishers[0].Zones[0].Records; len(got) != len(want) {
+		t.Errorf("in the next term, a copy has %d records, want %d", len(got), len(want))
+	}
+}
+
 // manyServices returns a state in which all endpoints are up, and the facts of a leader that has written them.
 func manyServices(t *testing.T, count int) (*state.State, *status.LeaderFacts) {
 	log, spec := statustest.NewLog(), statustest.NewCluster(t).Spec()

@@ -66,7 +66,7 @@ type Options struct {
 	Frozen     func() *state.State // from which the own name server answers; nil: the node is not frozen
 	AloneSince func() time.Time    // since when this node decides alone; zero: it does not
 
-	View        func() *status.View // has the state with what this node has decided alone, and judges what clients get
+	View        func() status.OwnView // has the state with what this node has decided alone, and judges what clients get
 	Reports     func() []*rota.Report
 	RouteLimits func() map[string]*provider.RouteLimits
 	OldTTLs     func() readiness.OldTTLs
@@ -179,7 +179,7 @@ func (k *Keeper) eventsAfter(index *uint64) []explain.Record {
 
 // served returns what this node knows of the records that clients get.
 func (k *Keeper) served() servedAnswers {
-	return servedAnswers{frozen: k.o.Frozen(), view: k.o.View(), routes: k.o.RouteLimits(), oldTTLs: k.o.OldTTLs()}
+	return servedAnswers{frozen: k.o.Frozen(), view: k.o.View().View(), routes: k.o.RouteLimits(), oldTTLs: k.o.OldTTLs()}
 }
 
 // pauseIfOutdated stops recording while this node's state may be outdated.
