@@ -22,8 +22,8 @@ import (
 func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.Added, warnings []state.Warning, err error) {
 	was, configured := in.Added().Named(q.Service), in.ConfiguredServices().Service(q.Service)
 	q.Endpoint = state.EndpointKey(q.Endpoint)
-	if was == nil && configured == nil && in.SourceOf(q.Service) == state.AddedSource && (q.Delete || q.Endpoint != "") {
-		return nil, nil, fmt.Errorf("an older node has dropped the definition of %s, so %w: first PUT the whole service again", q.Service.Short(), state.ErrNameTaken)
+	if err := checkStoredDefinition(in, q); err != nil {
+		return nil, nil, err
 	}
 	if q.TakeOver && configured != nil {
 		if was != nil && was.OnlyEndpoints() { // they would leave the answer at once

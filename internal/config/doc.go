@@ -9,7 +9,7 @@
 //   - This node, its log, metrics and API: process.go, api.go, nodefile.go
 //   - Nodes, agents and the quorum: cluster.go, vantage.go
 //   - Services, their sites and their checks: service*.go, sites*.go, check*.go
-//   - Services from hosts that register, Kubernetes, files and the API: discover*.go
+//   - Services from hosts that register, Kubernetes, files and the API: discover*.go, stored_definitions.go
 //   - Publishers, and the keys that types of publishers and receivers declare: publisher*.go
 //   - Which records belong to rota: ownership.go
 //   - rota's own name server and its zones: dns.go, zone*.go, stored_zones.go

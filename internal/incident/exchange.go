@@ -54,8 +54,8 @@ func (all Entries) decode() (out []*entry, _ error) {
 	return out, nil
 }
 
-// maxBatch is how many bytes of entries a request or a reply has, unless it has only one. With the digests, that is less
-// than the 1 MiB that every release accepts, and a slow line can carry it in time.
+// maxBatch is how many bytes of entries a request or a reply has, unless it has only one. A slow line can carry
+// that in time.
 const maxBatch = 512 << 10
 
 // fits reports whether there is room for a further entry in a request or a reply.

@@ -306,7 +306,7 @@ func TestOldestRowsGiveWayToIncidents(t *testing.T) {
 		t.Errorf("%d incidents are listed and %d are counted (at least: %v) in %d bytes", len(own), counted, atLeast, n.journal.size())
 	}
 
-	// A follower copies all of that, and a new leader gets it back, in messages that every release accepts.
+	// A follower copies all of that, and a new leader gets it back, in messages that a slow line can carry.
 	for _, pair := range [][2]*Journal{{new(Journal), n.journal}, {n.journal, new(Journal)}} {
 		follower, leader := pair[0], pair[1]
 		want := n.journal.Edition()

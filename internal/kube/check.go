@@ -60,8 +60,7 @@ func (m *checkMaker) chosen(checks []rota.Use, s *corev1.Service, host string, a
 		c := *u.Check.WithHost(rota.NameOfService, host)
 		if atNodes {
 			m.useOtherPort(s, &c)
-			// Agents and nodes before format 8 refuse a count for a TCP check that does more than connect.
-			if slices.Contains(rota.KindsWithConnectionCount, c.Kind) && (c.Kind != rota.KindTCP || c.OnlyConnects() && !c.Watch) {
+			if slices.Contains(rota.KindsWithConnectionCount, c.Kind) {
 				c.Count = cmp.Or(c.Count, m.connections(s, c.Port))
 			}
 		}

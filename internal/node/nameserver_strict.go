@@ -259,8 +259,7 @@ func (own *ownLog) catchUpWithOrders(ctx context.Context) bool {
 	return own.requests.AwaitConfirmed(ctx) == nil
 }
 
-// strictOrdersQuery narrows the question of membership.AlonePath to localDecider.hasStrictOrders. A release that ignores
-// the query says whether it decides alone. That answer is safe too, because a node with queued orders always does.
+// strictOrdersQuery narrows the question of membership.AlonePath to localDecider.hasStrictOrders.
 const strictOrdersQuery = "only=strict-orders"
 
 // ordersAreDelivered reports whether no member that answers has queued orders for strict services. Most voters must

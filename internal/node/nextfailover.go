@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/evidence"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -191,8 +192,8 @@ func (k *failoverKeeper) answer(_ context.Context, q failoverRequest) (failoverR
 	return kept.reply(), nil
 }
 
-// maxCopyBytes leaves room for the counts in the 1 MiB that every release accepts as a reply.
-const maxCopyBytes = 512 << 10
+// maxCopyBytes leaves room for the counts in a reply. A line of 6 Mbit/s carries it within copyFailoverTimeout.
+const maxCopyBytes = membership.MaxPeerAnswer / 2
 
 // replyWith returns a reply that fits into an answer to another node. A report that is too large loses names first, and
 // then its last entries. The counts stay, so the other node knows that its list is incomplete.

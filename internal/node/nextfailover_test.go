@@ -201,6 +201,16 @@ func TestLargeReportFitsIntoAReply(t *testing.T) {
 	}
 }
 
+// For example, three causes each have as many entries and names as a report lists.
+func TestFollowerGetsAllNamesOfAReportAboveAMegabyte(t *testing.T) {
+	names := slices.Repeat([]rota.Name{"www.a-shop-of-a-customer.example.org."}, readiness.MaxNames)
+	var r status.FailoverReport
+	r.Entries = slices.Repeat([]readiness.Entry{{Count: len(names), Names: names}}, 3*readiness.MaxEntries)
+	if got := replyWith(r).Report; jsonSize(r) < 1<<20 || jsonSize(*got) != jsonSize(r) {
+		t.Errorf("of %d bytes, the reply has %d", jsonSize(r), jsonSize(*got))
+	}
+}
+
 func TestJudgmentIsRepeatedWhenAFactChanges(t *testing.T) {
 	st := new(state.State)
 	gather := func() *readiness.Facts {

@@ -21,7 +21,7 @@ const (
 )
 
 // readDrains returns how far the drains of hosts have come. Without a reply it returns nothing, and no host is called
-// safe to stop: the caller may lack the right, or the node may be of an earlier release.
+// safe to stop: the caller may lack the right.
 func readDrains(ctx context.Context, c *client.Client, match string) []api.HostDrain {
 	ctx, cancel := context.WithTimeout(ctx, drainsWithin)
 	defer cancel()

@@ -67,7 +67,7 @@ func (f *dnsExpectations) embedded(st *state.State, cfg *config.Config) []witnes
 func otherNodesOf(st *state.State, zone rota.Name, self string) (out []string) {
 	shared := st.Revision().Zones()
 	first, _ := slices.BinarySearchFunc(shared, zone, func(z state.SharedZone, n rota.Name) int { return cmp.Compare(z.Name, n) })
-	var ids []string // none: an older node may not have told its zones
+	var ids []string // none: the state does not have the zone yet, so any node may answer
 	for i := first; i < len(shared) && shared[i].Name == zone; i++ {
 		ids = append(ids, shared[i].Nodes...)
 	}

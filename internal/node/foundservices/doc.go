@@ -7,7 +7,7 @@
 //
 // # Files
 //
-//   - Which sources a leader runs or ends: sources.go, plan.go
+//   - Which sources a leader runs or ends: sources.go, plan.go, stored_sources.go
 //   - Which node's blocks and files count: edits.go, otheredits.go; what a reload says about them: reload.go
 //   - The kinds of sources: targetfiles.go (also SRV records), kubernetes.go, hostnames.go
 //   - Names of Kubernetes objects that wait for the judgment of the publishers: newnames.go

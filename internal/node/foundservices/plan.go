@@ -39,9 +39,7 @@ func (ds *Sources) planSources(now Current) (plan sourcePlan) {
 		return plan
 	}
 	for _, name := range sourcesIn(ds.o.Raft.State()) {
-		// An older node has turned the services from the API into a source. They keep answering.
-		isFromAPI := name == state.AddedSource && now.Config.Offer != nil
-		if !isFromAPI && !slices.Contains(own, name) && !ds.hasOlderBlock(name) {
+		if !isStoredFromAPI(name, now.Config) && !slices.Contains(own, name) && !ds.hasOlderBlock(name) {
 			plan.end = append(plan.end, name)
 		}
 	}
@@ -65,11 +63,7 @@ func (ds *Sources) follows(now Current, source string) bool {
 		return false
 	}
 	own := ds.block(source)
-	inForce := st.SourceInputs().InForce(own).Hash
-	if inForce == "" { // an older release has stored no hash
-		return exists
-	}
-	return inForce == own.Hash
+	return matchesStoredHash(st.SourceInputs().InForce(own).Hash, own.Hash, exists)
 }
 
 // mayFollow is follows for a file that may still come into force.

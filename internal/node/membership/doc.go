@@ -8,5 +8,5 @@
 //   - Commands of operators: members.go, raftadmin.go
 //   - Addresses: address.go, movednodes.go
 //   - Other nodes and clusters: nodehealth.go, nodefacts.go, otherclusters.go, versions.go
-//   - Certificates: clusterca.go, rotateca.go, nodecertificate.go, apicertificate.go
+//   - Certificates: clusterca.go, rotateca.go, nodecertificate.go, apicertificate.go, stored_ca.go
 package membership

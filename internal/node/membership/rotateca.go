@@ -173,11 +173,8 @@ func (au *Authority) troubles() []rota.Trouble {
 	switch {
 	case !au.leads():
 		return nil
-	case a == nil && len(au.net.Credentials.Roots()) > 1: // a node of an older version joined during the change, and older versions know no changes
-		return []rota.Trouble{{
-			Kind: rota.TroubleCAChangeInterrupted, Cause: "a node with an older version joined during a change of the CA, so the old CA is still trusted.",
-			Advice: "Upgrade all nodes, then run `rota cluster rotate-ca`",
-		}}
+	case a == nil:
+		return au.interruptedChange()
 	case !a.Changing():
 		return nil
 	}
