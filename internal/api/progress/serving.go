@@ -27,12 +27,6 @@ func Serving(e status.EndpointView) Step {
 	return Waiting("not in the answer yet: %s", e.Why)
 }
 
-// IsProbed reports whether the node can probe an endpoint. It cannot if the endpoint has no check, or if only agents
-// check it. An older node lacks the field Probed, and shows only its results.
-func IsProbed(e status.EndpointView) bool {
-	return e.Probed || !e.Passed.IsZero() || e.Last != rota.Unknown
-}
-
 // MissingResult says why a probe on request that has not failed is no sign of a working application, or returns "".
 // A check for which the node has no permission does not count, because waiting would not change that.
 func MissingResult(p status.Probe) string {

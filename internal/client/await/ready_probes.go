@@ -68,7 +68,7 @@ func (p *Probes) Step(e status.EndpointView) progress.Step {
 	if isUnreachableForAll(e) {
 		return p.stepWithoutVerdict(e)
 	}
-	if e.Verdict != rota.Up || !progress.IsProbed(e) {
+	if e.Verdict != rota.Up || !e.Probed {
 		return untried("there is nothing to confirm", "this node has not probed it")
 	}
 	reply, isKnown := p.replies[EndpointID(e)]

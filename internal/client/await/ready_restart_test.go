@@ -24,7 +24,6 @@ func TestMayReturn(t *testing.T) {
 	}{
 		"a new probe has passed":    {all{works}, true},
 		"only the verdict is up":    {all{unconfirmed}, false},
-		"a node without that field": {all{{Verdict: rota.Up, Last: rota.Down}}, false},
 		"one name is not confirmed": {all{works, unconfirmed}, false},
 		"one name is broken":        {all{works, down}, true},
 		"all names are down":        {all{down, down}, false},

@@ -75,7 +75,7 @@ func (w *healthWatch) review(ctx context.Context, e status.EndpointView, step pr
 
 // probe returns an error if an endpoint fails a new probe. If the node cannot probe now, its last regular probe counts.
 func (w *healthWatch) probe(ctx context.Context, e status.EndpointView) error {
-	if isUnprobed(e) {
+	if !e.Probed {
 		return nil
 	}
 	var passing api.Progress

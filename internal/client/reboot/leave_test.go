@@ -52,9 +52,9 @@ func (c *shutdownScene) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case query.Get("goal") == "passing":
 		fmt.Fprintf(w, `{"done": %t, "text": "connection refused"}`, now < c.applicationStops)
 	case isDown:
-		fmt.Fprint(w, `{"items": [{"service": "www.example.org", "endpoint": "192.0.2.10", "verdict": "down", "last_status": "down"}]}`)
+		fmt.Fprint(w, `{"items": [{"service": "www.example.org", "endpoint": "192.0.2.10", "verdict": "down", "probed": true, "last_status": "down"}]}`)
 	default:
-		fmt.Fprint(w, `{"items": [{"service": "www.example.org", "endpoint": "192.0.2.10", "verdict": "up", "last_status": "up"}]}`)
+		fmt.Fprint(w, `{"items": [{"service": "www.example.org", "endpoint": "192.0.2.10", "verdict": "up", "probed": true, "last_status": "up"}]}`)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/rota"
@@ -136,13 +135,11 @@ func (r *returning) works(e status.EndpointView) bool {
 	if e.Verdict != rota.Up {
 		return false
 	}
-	if isUnprobed(e) { // an older node says so also before its first probe
+	if !e.Probed { // The verdict may be older than the shutdown, so the application and the agents get some time.
 		return time.Since(first) >= await.ResultWithin
 	}
 	return r.probes.Step(e).Done
 }
-
-func isUnprobed(e status.EndpointView) bool { return !progress.IsProbed(e) }
 
 // endDrains ends the drains of the working endpoints, which match selects.
 func (r *returning) endDrains(ctx context.Context, match string, working ...status.EndpointView) error {
