@@ -120,12 +120,18 @@ func (d *Drains) list(ctx context.Context, in *drainsInput) (*List[HostDrain], e
 	return list(v.State, out), nil
 }
 
-// Stop says whether the servers of some endpoints can be stopped. match is the pattern that has found the endpoints.
-func (d *Drains) Stop(ctx context.Context, v *status.View, match string, ids []rota.EndpointID) progress.Stop {
+// Stop says whether the servers of the endpoints that a pattern matches can be stopped. It uses the same view as list,
+// because all readers share the findings.
+func (d *Drains) Stop(ctx context.Context, match string) progress.Stop {
 	if mayCauseQueries(ctx) {
 		if stop, asked := d.askLeader(ctx, match); asked {
 			return stop
 		}
+	}
+	v := d.view()
+	ids, err := v.State.Matcher().Match(match)
+	if err != nil {
+		return progress.Stop{Missing: "the endpoints have just been removed"}
 	}
 	return d.stops(ctx, v, ids)[0]
 }

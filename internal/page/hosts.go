@@ -315,7 +315,7 @@ func (s *Site) group(w http.ResponseWriter, r *http.Request) {
 	p.Period = s.nodePeriod(r, f.Now)
 	p.Rows, p.More = onePage(r, p.count(v, ids), "more name")
 	if p.isOut() {
-		p.stop = s.api.Drains.Stop(r.Context(), v, p.Match, ids)
+		p.stop = s.api.Drains.Stop(r.Context(), p.Match)
 	}
 	for i := range p.Rows {
 		s.describeDependent(v, &p.Rows[i], p.Period)
