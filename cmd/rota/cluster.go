@@ -197,15 +197,18 @@ func newMemberCommand(ui *console, g *globals, op api.ClusterOp, use, short, lon
 func newVerifyCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify", Short: "Check every node of the cluster", Args: cobra.NoArgs,
-		Long: "Check that every node answers and is in sync. Also check each node's clock and certificate. The " +
-			"exit code is 1 if a node fails one of these checks.",
+		Long: "Check that every node answers and is in sync. Also check each node's clock and certificate, and " +
+			"whether it could write a failover. After a start or a reload, the command waits up to 30 seconds until the " +
+			"nodes have tested their publishers. The exit code is 1 if a node fails one of these checks.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
-		var v api.ClusterVerification
-		if err := g.ask(cmd.Context(), http.MethodGet, clusterPath+"/verify", nil, nil, &v); err != nil {
+		v, err := client.AwaitVerification(cmd.Context(), func(v *api.ClusterVerification) error {
+			return g.ask(cmd.Context(), http.MethodGet, clusterPath+"/verify", nil, nil, v)
+		})
+		if err != nil {
 			return err
 		}
-		err := ui.show(f, v, func(b *strings.Builder) { writeVerification(b, v, ui.hintedScreen()) })
+		err = ui.show(f, v, func(b *strings.Builder) { writeVerification(b, v, ui.hintedScreen()) })
 		return cmp.Or(err, exitIf(!v.OK, exitcode.Failed))
 	})
 	return c

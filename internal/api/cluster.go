@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -81,7 +82,29 @@ type MemberRequest struct {
 type ClusterVerification struct {
 	OK       bool                 `json:"ok" doc:"There is no problem."`
 	Problems []string             `json:"problems" nullable:"false"`
+	Findings []ClusterFinding     `json:"findings" nullable:"false" doc:"The same problems, for programs that compare two verifications."`
 	Members  []MemberVerification `json:"members" nullable:"false"`
+}
+
+// ClusterFinding is one problem that a verification has found.
+type ClusterFinding struct {
+	ID      string `json:"id" doc:"It stays the same while the problem lasts, even if the text changes or the node restarts."`
+	Node    string `json:"node" doc:"The member that has the problem; empty: the cluster as a whole."`
+	Kind    string `json:"kind" doc:"Such as silent, cannot_write or config_differs."`
+	Subject string `json:"subject,omitempty" doc:"Such as a publisher, if a node can have several problems of this kind."`
+	Text    string `json:"text" doc:"The entry of problems."`
+}
+
+// AddProblem adds a problem to both lists. The trouble identifies the problem, and the text describes it.
+func (v *ClusterVerification) AddProblem(t rota.Trouble, text string) {
+	owner := t.Node
+	if t.Kind == rota.TroubleLeaderCannotWrite { // the next leader inherits a zone that refuses updates
+		owner = ""
+	}
+	id := strings.Join([]string{owner, string(t.Kind), t.Subject, t.Facts.Code}, "/")
+	v.Findings = append(v.Findings, ClusterFinding{ID: id, Node: t.Node, Kind: string(t.Kind), Subject: t.Subject, Text: text})
+	v.Problems = append(v.Problems, text)
+	v.OK = false
 }
 
 // MemberVerification is the state of one member.
@@ -100,6 +123,7 @@ type MemberVerification struct {
 	Version  string        `json:"version,omitempty"`
 
 	TroubleKinds []rota.TroubleKind `json:"trouble_kinds,omitempty" doc:"The kind of each trouble that the node reports about itself. Each is also an entry of problems."`
+	Testing      []string           `json:"testing,omitempty" doc:"The publishers whose test for the node's last start or reload has no result yet, so their problems may be missing."`
 }
 
 type (
@@ -262,6 +286,9 @@ func (s *clusterAdmin) verify(ctx context.Context, _ *noInput) (*ClusterVerifica
 	}
 	for i := range out.Problems {
 		out.Problems[i] = text.ReplaceUnsafe(out.Problems[i], "\n")
+	}
+	for i := range out.Findings {
+		out.Findings[i].Text = text.ReplaceUnsafe(out.Findings[i].Text, "\n")
 	}
 	for i := range out.Members {
 		out.Members[i].Error = text.CleanReason("%s", out.Members[i].Error)

@@ -65,9 +65,28 @@ func (t *trials) results() trialResults {
 
 // mayLead reports whether this node has a vote. A node that has just joined must also have caught up, because its
 // state may still name publishers that were removed long ago.
-func (t *trials) mayLead() bool {
-	isVoter := slices.ContainsFunc(t.raft.Members(), func(m cluster.Member) bool { return m.Self && m.Voter })
-	return t.leads() || isVoter && lifecycle.CaughtUp(t.raft)
+func (t *trials) mayLead() bool { return t.leads() || t.isVoter() && lifecycle.CaughtUp(t.raft) }
+
+func (t *trials) isVoter() bool {
+	return slices.ContainsFunc(t.raft.Members(), func(m cluster.Member) bool { return m.Self && m.Voter })
+}
+
+// pending returns the publishers whose trial for the last start or reload has no result yet.
+func (t *trials) pending() (names []string) {
+	if !t.isVoter() {
+		return nil
+	}
+	isStarting := !t.mayLead() // the node does not know yet which publishers the services name
+	if isStarting && t.raft.Status().Leader == "" {
+		return nil // no trial begins before there is a leader, which may take hours
+	}
+	for _, p := range t.current.Load().publishers {
+		willBeTried := isStarting || slices.Contains(t.namedByServices(), p.Name())
+		if willBeTried && p.AwaitsFirstTrial(t.leads()) {
+			names = append(names, p.Name())
+		}
+	}
+	return names
 }
 
 // namedByServices returns the publishers that the services of the cluster name, without rota's own name server.
@@ -238,7 +257,7 @@ func cannotWrite(node, publisher string, faults []publish.Fault, leads bool) rot
 		where += " for several names, for example"
 	}
 	trouble := rota.Trouble{
-		Kind: rota.TroubleCannotWrite, Subject: publisher,
+		Kind: rota.TroubleCannotWrite, Subject: publisher, Facts: rota.TroubleFacts{Code: string(faults[0].Reason.Code)},
 		Cause: fmt.Sprintf("node %s would be unable to write a failover with %s: %s", node, where, text.Clean(faults[0].Reason.Error())),
 	}
 	if faults[0].Source == publish.FoundByTrial && faults[0].Reason.RefusesCredentials() {

@@ -53,16 +53,28 @@ func (p *Process) logTroubles() []rota.Trouble {
 }
 
 // FailingPublishers returns the zones that cannot be written, if this node leads.
-func (n *Node) FailingPublishers() []string {
-	var out []string
+func (n *Node) FailingPublishers() []rota.Trouble {
+	var out []rota.Trouble
 	for _, p := range n.publisherStatus() {
 		for _, z := range p.Zones {
 			if z.State == status.ZoneFailing {
-				out = append(out, fmt.Sprintf("publisher %s, zone %s: %s", p.Publisher, cmp.Or(z.Zone.Short(), "?"), z.Error))
+				zone := cmp.Or(z.Zone.Short(), "?")
+				out = append(out, rota.Trouble{
+					Kind: rota.TroubleLeaderCannotWrite, Subject: p.Publisher + " " + zone,
+					Cause: fmt.Sprintf("publisher %s, zone %s: %s", p.Publisher, zone, z.Error),
+				})
 			}
 		}
 	}
 	return out
+}
+
+// PendingTrials returns the publishers whose trial for the last start or reload has no result yet.
+func (n *Node) PendingTrials() []string {
+	if own := n.own.Load(); own != nil {
+		return own.trials.pending()
+	}
+	return nil
 }
 
 // FreezeTroubles returns what this node tells the other nodes while it is frozen alone.

@@ -55,8 +55,7 @@ func (p *Publisher) Try(ctx context.Context, o TrialOptions) error {
 		return ctx.Err()
 	}
 	targets := p.trialTargets(p.o.Source.State())
-	_, checksRight := provider.RightCheckerOf(p.o.Backend)
-	sends := checksRight || !o.Running && !p.o.Backend.Capabilities().ReadsByScript
+	sends := p.hasTrial(o.Running)
 
 	a.mu.Lock()
 	a.keepOnly(targets)
@@ -79,7 +78,32 @@ func (p *Publisher) Try(ctx context.Context, o TrialOptions) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.schedule = a.schedule.after(time.Now(), cost.Total(), o.Sharers)
+	if ctx.Err() == nil && !a.confirmsSoon() {
+		p.wasTried.Store(true)
+	}
 	return ctx.Err()
+}
+
+// hasTrial reports whether Try sends a request. running is as in TrialOptions.
+func (p *Publisher) hasTrial(running bool) bool {
+	_, checksRight := provider.RightCheckerOf(p.o.Backend)
+	return checksRight || !running && !p.o.Backend.Capabilities().ReadsByScript
+}
+
+// AwaitsFirstTrial reports whether the publisher has trials, and none has had a result since it was created. A fault is
+// a result only when it is confirmed, or when the rate limit postpones the confirmation.
+func (p *Publisher) AwaitsFirstTrial(running bool) bool {
+	return p.hasTrial(running) && !p.wasTried.Load()
+}
+
+// confirmsSoon reports whether an early trial will repeat a fault that is not confirmed yet. a.mu must be held.
+func (a *Access) confirmsSoon() bool {
+	for _, z := range a.zones {
+		if z.trial != nil && !z.trial.Confirmed {
+			return a.schedule.allowsExtra(time.Now())
+		}
+	}
+	return false
 }
 
 // ScriptAnswers reads zones by the publisher's script or webhook, and reports whether that has worked for all. It is

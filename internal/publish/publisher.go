@@ -114,6 +114,7 @@ type Publisher struct {
 	guardedZones atomic.Int64            // see foreignchanges.go
 	loops        atomic.Pointer[[]*zone] // whose loops run; only Run writes it
 	newNames     newNames
+	wasTried     atomic.Bool // see AwaitsFirstTrial
 
 	mu       sync.Mutex // guards what follows
 	wanted   wantedInState

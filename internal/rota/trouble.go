@@ -14,7 +14,7 @@ type Trouble struct {
 	Cause   string // what is wrong and what follows from it, without the node
 	Advice  string // what helps, unless Cause has it: that may quote an error, or be the whole text of another node
 
-	Facts TroubleFacts // zero unless a leader has reported a trouble with a DNS
+	Facts TroubleFacts // zero unless the trouble is with a DNS
 
 	Concerns *Concerned // nil: the trouble is not limited to a part of the configuration, or another node has sent it
 }
@@ -29,10 +29,11 @@ type Concerned struct {
 	HostNames []Name // of endpoints
 }
 
-// TroubleFacts has the values from which another node describes a leader's trouble with a DNS in its own words.
+// TroubleFacts has the values from which another node describes a trouble with a DNS in its own words.
 type TroubleFacts struct {
 	Publisher string `json:"publisher,omitempty"` // that cannot write
 	Reason    string `json:"reason,omitempty"`    // the publisher's error, or which dead address clients get and why
+	Code      string `json:"code,omitempty"`      // of the publisher's error; it tells a wrong key from a zone that refuses
 	Command   string `json:"command,omitempty"`   // to run on the leader
 	Ends      bool   `json:"ends,omitempty"`      // Command ends the trouble, instead of showing more about it
 	NamesAll  bool   `json:"names_all,omitempty"` // the subject has every service with a dead address

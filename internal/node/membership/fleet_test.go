@@ -49,12 +49,13 @@ type member struct {
 	leading atomic.Bool
 }
 
-func (m *member) Leads() bool                  { return m.leading.Load() }
-func (m *member) Troubles() []rota.Trouble     { return append(m.raft.Troubles(), m.fleet.troubles...) }
-func (*member) LeaderTroubles() []rota.Trouble { return nil }
-func (*member) GeoIP() *rota.GeoIPStatus       { return nil }
-func (*member) FailingPublishers() []string    { return nil }
-func (*member) FreezeTroubles() []rota.Trouble { return nil }
+func (m *member) Leads() bool                     { return m.leading.Load() }
+func (m *member) Troubles() []rota.Trouble        { return append(m.raft.Troubles(), m.fleet.troubles...) }
+func (*member) LeaderTroubles() []rota.Trouble    { return nil }
+func (*member) GeoIP() *rota.GeoIPStatus          { return nil }
+func (*member) FailingPublishers() []rota.Trouble { return nil }
+func (*member) PendingTrials() []string           { return nil }
+func (*member) FreezeTroubles() []rota.Trouble    { return nil }
 
 var quiet = slog.New(slog.DiscardHandler)
 

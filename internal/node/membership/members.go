@@ -24,12 +24,13 @@ import (
 
 // Node is what this package needs of a running node. Its methods may be called from any goroutine.
 type Node interface {
-	Leads() bool                    // the tasks of the leader run
-	Troubles() []rota.Trouble       // what is wrong although the node works
-	LeaderTroubles() []rota.Trouble // the same for what only a leader knows; it must not wait
-	FreezeTroubles() []rota.Trouble // the same for a freeze of this node alone
-	FailingPublishers() []string    // zones that cannot be written
-	GeoIP() *rota.GeoIPStatus       // nil: no database is configured
+	Leads() bool                       // the tasks of the leader run
+	Troubles() []rota.Trouble          // what is wrong although the node works
+	LeaderTroubles() []rota.Trouble    // the same for what only a leader knows; it must not wait
+	FreezeTroubles() []rota.Trouble    // the same for a freeze of this node alone
+	FailingPublishers() []rota.Trouble // zones that cannot be written
+	PendingTrials() []string           // publishers whose trial for the last start or reload has no result yet
+	GeoIP() *rota.GeoIPStatus          // nil: no database is configured
 }
 
 // Options say for which node New is called.

@@ -429,11 +429,15 @@ type description struct {
 	Failing  []string       `json:"failing,omitempty"`       // publishers, if the node leads
 	Standing *clusterRank   `json:"standing,omitempty"`      // of its cluster
 	Offset   time.Duration  `json:"-"`                       // of its clock; set by whoever asked
+
+	FailingKinds  []troubleKind `json:"failing_kinds,omitempty"`  // of Failing
+	PendingTrials []string      `json:"pending_trials,omitempty"` // see Node
 }
 
 func (ms *Members) describe(ctx context.Context, _ link.Identity, _ struct{}) (description, error) {
 	id := ms.net.Credentials.Identity()
 	st := ms.raft.Status()
+	pending := ms.node.PendingTrials() // before the troubles, or a trial that fails in between would be in neither
 	troubles := slices.Concat(ms.node.Troubles(), ms.node.FreezeTroubles())
 	st.GeoIP = ms.node.GeoIP()
 	from, until := ms.net.Credentials.Validity()
@@ -441,8 +445,9 @@ func (ms *Members) describe(ctx context.Context, _ link.Identity, _ struct{}) (d
 		ID: st.NodeID, Name: st.Node, Site: ms.net.site, Version: build.Version(), Format: rota.NewestFormat, Now: time.Now(), Expires: until, Valid: from, Status: st,
 	}
 	d.Status.Trouble, d.Kinds = troublesToSend(troubles)
+	d.PendingTrials = pending
 	if st.Leading {
-		d.Failing = ms.node.FailingPublishers()
+		d.Failing, d.FailingKinds = troublesToSend(ms.node.FailingPublishers())
 	}
 	d.ID, d.Standing = cmp.Or(d.ID, id.ID), ms.Others.ownRank().Standing
 	var err error
