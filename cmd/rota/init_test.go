@@ -176,6 +176,7 @@ func TestInitAdd(t *testing.T) {
 		"a URL":             {file: www, args: "a.example.org" + signed, has: "publish: " + url},
 		"a named publisher": {file: named, args: "a.example.org" + signed, has: "    publish: ns\n"},
 		"an included file":  {file: "include: more.yaml", included: www, args: "a.example.org" + signed, has: "publish: " + url},
+		"a checkout":        {file: "include: node.yaml\n" + www, args: "a.example.org" + signed, has: "a.example.org:"},
 		"defaults":          {file: "defaults: {timeout: 5s, ttl: 1m}\n" + www, args: "a.example.org" + signed, has: "a.example.org:", lacks: "faster"},
 		"many names":        {file: "x-shared:\n  servers: 1\n" + www, args: three + signed, has: "c.example.org: *servers2\n"},
 		"JSON":              {file: "{\n\"services\": {}\n}\n", args: three + " --check=tcp://{}:1" + signed, has: "only an open port", lacks: "x-shared"},

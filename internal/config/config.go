@@ -200,10 +200,12 @@ func (p Position) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) 
 type Positions struct {
 	root     syntax.Entry
 	services map[rota.Name]syntax.Entry
+
+	lacksNodeFile bool // the keys that stand in for that file are written nowhere
 }
 
 func newPositions(root *syntax.Node) *Positions {
-	p := &Positions{syntax.Entry{At: root.At, Value: root}, map[rota.Name]syntax.Entry{}}
+	p := &Positions{root: syntax.Entry{At: root.At, Value: root}, services: map[rota.Name]syntax.Entry{}}
 	for _, e := range slices.Concat(domainNames.entries(root.Child("services")), lookups(root.Get("discover"))) {
 		if name, err := parseName(e.Key); err == nil {
 			p.services[name] = e
@@ -213,7 +215,13 @@ func newPositions(root *syntax.Node) *Positions {
 }
 
 // Of returns the position of a key, such as "cluster", "election", if it is written. Without a path, it is the beginning of the first file.
-func (p *Positions) Of(path ...string) Position { return positionOf(p.root, path) }
+func (p *Positions) Of(path ...string) Position {
+	at := positionOf(p.root, path)
+	if p.lacksNodeFile && isNodeFile(at.File) {
+		return Position{}
+	}
+	return at
+}
 
 // OfService is Of for a key of a service, or else for the key of defaults or safety that it inherits. Without a path, it is the name of the service.
 func (p *Positions) OfService(n rota.Name, path ...string) Position {

@@ -55,6 +55,9 @@ func readCheckout(name string, o Options, last *reloadCache, open func(*input) (
 	c, next, err := read(name, o, last, open)
 	if err == nil {
 		c.LacksNodeFile = isMissing
+		if c.Positions != nil {
+			c.Positions.lacksNodeFile = isMissing
+		}
 	}
 	return c, next, err
 }

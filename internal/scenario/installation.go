@@ -101,6 +101,7 @@ func (in *Installation) addPublisher(p config.Publisher, l locations) {
 }
 
 // guessNodes sets the nodes. No file lists those of a cluster, so they are spread over the sites of the endpoints.
+// A checkout without config.NodeFile says nothing about any node, so each node is then at a site of its own.
 func (in *Installation) guessNodes(c *config.Config) {
 	if c.Cluster.Election != config.Raft {
 		in.Nodes = []Node{{Name: c.Node.Name, Site: c.Node.Site}}
@@ -110,7 +111,9 @@ func (in *Installation) guessNodes(c *config.Config) {
 	if c.Node.Site != c.Node.Name {
 		sites = []string{c.Node.Site}
 	}
-	sites = in.appendSites(sites)
+	if !c.LacksNodeFile {
+		sites = in.appendSites(sites)
+	}
 	names := c.Cluster.Nodes
 	if len(names) == 0 {
 		count := max(len(c.Cluster.Join)|1, 3) // the list may or may not have this node
@@ -134,10 +137,12 @@ func (in *Installation) guessNodes(c *config.Config) {
 
 // assumeNodes says what was guessed about the nodes.
 func (in *Installation) assumeNodes(c *config.Config) {
-	var told []string
+	var told, withoutSite []string
 	for _, n := range in.Nodes {
 		if n.Site != n.Name {
 			n.Name += " at " + n.Site
+		} else {
+			withoutSite = append(withoutSite, n.Name)
 		}
 		told = append(told, n.Name)
 	}
@@ -145,6 +150,9 @@ func (in *Installation) assumeNodes(c *config.Config) {
 		in.assume("The nodes are %s.", humanize.Names(told, 7))
 	} else if in.Nodes[0].Site != c.Node.Site {
 		in.assume("The node is %s, like the endpoints of its network.", told[0])
+	}
+	if c.LacksNodeFile && len(withoutSite) > 0 {
+		in.assume("Nodes whose sites are not known (%s) fail independently.", humanize.Names(withoutSite, 7))
 	}
 }
 

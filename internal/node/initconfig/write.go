@@ -67,6 +67,7 @@ func (r *run) sayDelegations(services []firststeps.Service) {
 	}
 }
 
+// parseWithoutSecrets also reads a checkout, which has neither the secrets nor the file of a node.
 func parseWithoutSecrets(path, text string) (*config.Config, error) {
-	return config.Parse(path, []byte(text), build.WithKinds(config.Options{NoSecrets: true}))
+	return config.Parse(path, []byte(text), build.WithKinds(config.Options{NoSecrets: true, Checkout: true}))
 }
