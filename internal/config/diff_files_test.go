@@ -63,6 +63,7 @@ services:
 	withInclude := tree{"rota.yaml": text + "include: a.yaml"}
 	tooLarge := strings.Repeat(" ", source.MaxSize+1)
 	const equalWithout = "The effective configuration does not change.\nnot compared: "
+	const why = ` \(missing, or the same file for both versions\)\n$`
 
 	for name, c := range map[string]struct {
 		old, next tree
@@ -75,22 +76,22 @@ services:
 		"networks of a site":  {nil, tree{"nets": "10.0.0.0/9"}, "changed settings\n  ~ sites.ams.serves", false},
 		"CA":                  {nil, tree{"ca.crt": "second"}, "changed file ca.crt\n$", false},
 		"secret":              {nil, tree{"token": "second"}, "changed file token\n$", false},
-		"secret outside git":  {tree{"token": absent}, nil, "The effective .*\nnot compared, .* the content of token\n$", true},
-		"server against git":  {nil, tree{"token": absent}, "The effective .*\nnot compared, .* the content of token\n$", true},
+		"secret outside git":  {tree{"token": absent}, nil, equalWithout + "token" + why, true},
+		"server against git":  {nil, tree{"token": absent}, equalWithout + "token" + why, true},
 		"key in a URL":        {nil, tree{"tsig.key": "second"}, "changed file tsig.key\n$", false},
 		"targets":             {nil, tree{"targets/a.json": "[{}]"}, "changed file targets/a.json\n$", false},
 		"renamed targets":     {nil, tree{"targets/a.json": absent, "targets/c.json": "[]"}, "removed file targets/a.json\n.*\nadded file targets/c.json\n$", false},
-		"targets outside git": {noTargets, noTargets, equalWithout + `targets/\*.json\n`, true},
-		"file of a cluster":   {ofCluster, ofCluster, equalWithout + "node.yaml\n", true},
-		"shared election":     {withElection, withElection, equalWithout + "node.yaml\n", true},
+		"targets outside git": {noTargets, noTargets, equalWithout + `targets/\*.json` + why, true},
+		"file of a cluster":   {ofCluster, ofCluster, equalWithout + "node.yaml" + why, true},
+		"shared election":     {withElection, withElection, equalWithout + "node.yaml" + why, true},
 		"deleted include":     {tree{"rota.yaml": text + "include: a.yaml", "a.yaml": "{}"}, tree{"rota.yaml": text + "include: a.yaml"}, noInclude, false},
 		"typo in an include":  {nil, tree{"rota.yaml": text + "include: a.yaml"}, noInclude, false},
-		"node against git":    {withNodeFile, ofCluster, equalWithout + "node.yaml\n", true},
-		"git against node":    {ofCluster, withNodeFile, equalWithout + "node.yaml\n", true},
-		"include outside git": {withInclude, withInclude, equalWithout + "a.yaml\n", true},
-		"dropped include":     {withInclude, nil, "not compared: a.yaml\n.*\n.* count as a difference.*: a.yaml\n$", false},
-		"dropped node file":   {withElection, tree{"rota.yaml": text + "cluster: {election: raft}"}, "not compared: node.yaml\n", false},
-		"unreadable targets":  {nil, tree{"targets/a.json": tooLarge}, "not compared: targets/a.json\n", false},
+		"node against git":    {withNodeFile, ofCluster, equalWithout + "node.yaml" + why, true},
+		"git against node":    {ofCluster, withNodeFile, equalWithout + "node.yaml" + why, true},
+		"include outside git": {withInclude, withInclude, equalWithout + "a.yaml" + why, true},
+		"dropped include":     {withInclude, nil, "not compared: a.yaml .*\n.* count as a difference.*: a.yaml\n$", false},
+		"dropped node file":   {withElection, tree{"rota.yaml": text + "cluster: {election: raft}"}, "not compared: node.yaml ", false},
+		"unreadable targets":  {nil, tree{"targets/a.json": tooLarge}, "not compared: targets/a.json ", false},
 		"edit in a cluster":   {ofCluster, tree{"rota.yaml": ofCluster["rota.yaml"], "token": "second"}, "changed file token\nnot compared", false},
 		"typo in a cluster":   {ofCluster, tree{"rota.yaml": ofCluster["rota.yaml"] + "\nlogg: {}"}, `/new/rota.yaml:\d+:1: unknown key "logg"`, false},
 	} {

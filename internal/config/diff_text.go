@@ -34,20 +34,16 @@ func (d *Diff) Text() string {
 	if d.Held {
 		b.WriteString("  The other changes wait for the restart too, unless they are in api or vantage.agents.healthagent.\n")
 	}
-	if len(d.NotCompared) > 0 {
-		fmt.Fprintf(&b, "not compared: %s\n", humanize.Names(d.NotCompared, maxUncompared))
-		b.WriteString("  These files are missing, or both versions read the same copy, so an edit there is not shown.\n")
+	if uncompared := sortedUnion(d.NotCompared, d.Unread); len(uncompared) > 0 {
+		why := "missing, or the same file for both versions"
+		if slices.ContainsFunc(d.NotCompared, filepath.IsAbs) {
+			why += "; write relative paths, and keep each version in its own folder"
+		}
+		fmt.Fprintf(&b, "not compared: %s (%s)\n", humanize.Names(uncompared, maxUncompared), why)
 	}
 	if len(d.MayDiffer) > 0 {
-		fmt.Fprintf(&b, "  These files count as a difference, because one version lacks them or they cannot be read: %s\n",
+		fmt.Fprintf(&b, "These files count as a difference, because one version lacks them or they cannot be read: %s\n",
 			humanize.Names(d.MayDiffer, maxUncompared))
-	}
-	if slices.ContainsFunc(d.NotCompared, filepath.IsAbs) {
-		b.WriteString("  Write paths relative to the configuration file, and keep each version in its own folder.\n")
-	}
-	if len(d.Unread) > 0 {
-		fmt.Fprintf(&b, "not compared, because a version has no copy of its own: the content of %s\n",
-			humanize.Names(d.Unread, maxUncompared))
 	}
 	return b.String()
 }
