@@ -298,7 +298,7 @@ func drainUnit(g *globals, name, match string, tell func(string)) reboot.Unit {
 	}
 	return reboot.Unit{
 		Name: name, Match: match, HasRemoteNode: g.Getenv("ROTA_ADDR") != "",
-		Connect: connect, Systemctl: unit.Systemctl, Tell: tell, SetStatus: lifecycle.NotifyStatus,
+		Connect: connect, Systemctl: unit.Systemctl, ReadMachine: readMachine, Tell: tell, SetStatus: lifecycle.NotifyStatus,
 	}
 }
 

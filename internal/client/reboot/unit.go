@@ -27,10 +27,11 @@ type Unit struct {
 	Match         string
 	HasRemoteNode bool
 
-	Connect   func() (*client.Client, error) // reads the token again at each call
-	Systemctl func(ctx context.Context, args ...string) (string, error)
-	Tell      func(line string) // logs
-	SetStatus func(line string)
+	Connect     func() (*client.Client, error) // reads the token again at each call
+	Systemctl   func(ctx context.Context, args ...string) (string, error)
+	ReadMachine func() (Machine, error)
+	Tell        func(line string) // logs
+	SetStatus   func(line string)
 }
 
 // Run ends the drains of the last shutdown, and reports whether the next shutdown would work. It goes on until ctx
@@ -58,6 +59,9 @@ func (u Unit) Run(ctx context.Context) {
 		hasReturned = hasReturned || err == nil
 
 		state := u.stateAfter(preview, err)
+		if err == nil {
+			state += u.checkUndrained(ctx)
+		}
 		if state != shown {
 			for _, line := range append(unlogged, state) {
 				u.Tell(line)

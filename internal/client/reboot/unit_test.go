@@ -82,7 +82,8 @@ func TestUnitFollowsTheToken(t *testing.T) {
 		var status atomic.Value
 		unit := Unit{
 			Name: drainUnit, Match: "label:host=web1", HasRemoteNode: true,
-			Connect: func() (*client.Client, error) { return server.Client, nil },
+			ReadMachine: machineWithoutAddresses,
+			Connect:     func() (*client.Client, error) { return server.Client, nil },
 			Systemctl: func(context.Context, ...string) (string, error) {
 				return shownUnit(drainUnit) + shownUnit("webshop.service"), nil
 			},
@@ -134,10 +135,11 @@ func TestUnitSaysWhatAShutdownWouldSkip(t *testing.T) {
 		})
 		unit := Unit{
 			Name: drainUnit, Match: "192.0.2.10",
-			Connect:   func() (*client.Client, error) { return server.Client, nil },
-			Systemctl: func(context.Context, ...string) (string, error) { return shownUnit(drainUnit), nil },
-			Tell:      func(string) {},
-			SetStatus: func(line string) { status.Store(line) },
+			ReadMachine: machineWithoutAddresses,
+			Connect:     func() (*client.Client, error) { return server.Client, nil },
+			Systemctl:   func(context.Context, ...string) (string, error) { return shownUnit(drainUnit), nil },
+			Tell:        func(string) {},
+			SetStatus:   func(line string) { status.Store(line) },
 		}
 		go unit.Run(t.Context())
 
