@@ -18,6 +18,19 @@ allow_updates() {
 	rndc reconfig
 }
 
+# add_zone_without_updates lets BIND answer for example.net, which no key may change.
+add_zone_without_updates() {
+	printf '%s\n' '@ 60 SOA ns1.example.org. hostmaster 1 7200 1800 1209600 5' '@ 60 NS ns1.example.org.' >/var/lib/bind/db.example.net
+	echo 'zone "example.net" { type primary; file "/var/lib/bind/db.example.net"; };' >>/etc/bind/named.conf.local
+	rndc reconfig
+}
+
+# machine_state prints what the role may change.
+machine_state() {
+	find /etc/rota /etc/systemd/system /usr/bin/rota /var/cache/rota* /run/rota-* -printf '%p %T@\n' 2>/dev/null
+	systemctl show -p MainPID rota
+}
+
 # start_client asks BIND and the three nodes ten times a second. A server must keep answering after its first answer.
 start_client() {
 	python3 - >/run/client.log 2>&1 <<-'END' &

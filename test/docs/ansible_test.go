@@ -7,282 +7,332 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
-	rotavalues "github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
-
-var ansibleHosts = []string{"ams", "fra", "sto"}
 
 // What TestAnsible adds to the example's rota.yaml: a name in BIND, which needs a secret.
 const serviceInBIND = `  www.example.org:
     endpoints: [192.0.2.10, 192.0.2.11]
     check: http://{}/
-    publish: rfc2136://192.0.2.53/example.org?key=file:bind.key
+    publish: bind
+publish:
+  bind: {type: rfc2136, servers: [192.0.2.53], key: rota}
+keys: {rota: {file: bind.key}}
 `
 
-// The example of deploy/ansible manages a cluster through its life. Each situation begins where the last one has ended.
+const mainProcess = "systemctl show -p MainPID rota"
+
+// ansibleCases share their machines, because an installation takes longer than most cases.
+var ansibleCases = []struct {
+	name string
+	run  func(*ansibleLab)
+}{
+	{"preview", (*ansibleLab).tryPreview},
+	{"invalid", (*ansibleLab).tryInvalidFiles},
+	{"edits", (*ansibleLab).tryEdits},
+	{"includes", (*ansibleLab).tryIncludes},
+	{"wrong_key", (*ansibleLab).tryWrongKey},
+	{"refusing_zone", (*ansibleLab).tryRefusingZone},
+	{"replaced_leader", (*ansibleLab).tryReplacedLeader},
+	{"lost_majority", (*ansibleLab).tryLostMajority},
+	{"upgrade", (*ansibleLab).tryUpgrade},
+	{"failed_restart", (*ansibleLab).tryFailedRestart},
+}
+
+// The example of deploy/ansible manages a cluster through its life. Each case also runs alone:
+//
+//	go test -run TestAnsible/debian/wrong_key ./test/docs
 func TestAnsible(t *testing.T) {
 	testhelp.Full(t)
 	testhelp.Parallel(t)
-	a := newAnsibleLab(t)
-	config := read(t, "deploy/ansible/rota.yaml") + serviceInBIND
-	edited := strings.Replace(config, "[192.0.2.10, 192.0.2.11]", "[192.0.2.10]", 1)
+	withEachAnsible(t, func(t *testing.T, program string) {
+		a := newAnsibleLab(t, program, "ams", "fra", "sto")
+		for _, c := range ansibleCases {
+			passed := t.Run(c.name, func(t *testing.T) {
+				a.t = t
+				c.run(a)
+			})
+			if !passed {
+				return
+			}
+		}
+	})
+}
 
-	t.Log("the installation")
-	a.m["ams"].must(t, "the client", "start_client")
-	a.write("rota.yaml", config)
+func withEachAnsible(t *testing.T, test func(t *testing.T, program string)) {
+	t.Run("debian", func(t *testing.T) { test(t, peers.Program(t, "ansible-playbook", "ansible-core")) })
+	t.Run("newest", func(t *testing.T) { test(t, newestAnsible(t, "ansible-playbook")) })
+}
+
+// exampleConfig returns the example's rota.yaml with serviceInBIND.
+func (a *ansibleLab) exampleConfig() string {
+	return read(a.t, "deploy/ansible/rota.yaml") + serviceInBIND
+}
+
+// editedConfig lacks one address of www.lb.example.org.
+func (a *ansibleLab) editedConfig() string {
+	return strings.Replace(a.exampleConfig(), "[192.0.2.10, 192.0.2.11]", "[192.0.2.10]", 1)
+}
+
+// useExample installs the cluster, unless an earlier case has left it running. It resets rota.yaml for the next run.
+func (a *ansibleLab) useExample() {
+	a.t.Helper()
+	a.write("rota.yaml", a.exampleConfig())
+	if _, status := a.m["ams"].run(a.t, "rota cluster verify"); status == "0" {
+		return
+	}
 	a.succeed()
 	a.checkCluster("192.0.2.10", "192.0.2.11")
-	a.m["ams"].do(t, step{at: "the secret works", command: "dig +short _rota.example.org TXT", shown: []string{"…owner=…"}})
+	a.m["ams"].do(a.t, step{at: "the secret works", command: "dig +short _rota.example.org TXT", shown: []string{"…owner=…"}})
+}
 
-	t.Log("a second run")
-	const process = "systemctl show -p MainPID rota"
-	processes := a.onAll(process)
+func (a *ansibleLab) tryPreview() {
+	a.write("rota.yaml", a.exampleConfig())
+	a.preview("ams would be installed", "sto would be installed")
+	a.useExample()
 	if out := a.succeed(); regexp.MustCompile(`changed=[1-9]`).MatchString(out) {
-		t.Errorf("the second run has changed something:\n%s", out)
+		a.t.Errorf("the second run has changed something:\n%s", out)
 	}
 
-	t.Log("a malformed secret, and another data directory")
-	const secret = "sha256sum /etc/rota/bind.key*"
-	secrets := a.onAll(secret)
-	a.write("host_vars/sto.yml", "rota_secrets: {bind.key: nonsense}")
-	a.fail("bind.key")
-	if now := a.onAll(secret); !slices.Equal(now, secrets) {
-		t.Errorf("the secrets were %q, and are now %q", secrets, now)
-	}
-	a.write("host_vars/sto.yml", "rota_node: {node: {data_dir: /srv/rota}}")
-	a.fail("supports neither node.data_dir")
+	a.write("rota.yaml", a.editedConfig())
+	a.write("host_vars/sto.yml", fmt.Sprintf(`rota_secrets: {bind.key: 'key rota { algorithm hmac-sha256; secret %q; };'}`, wrongSecret))
+	a.preview("changed service www.lb.example.org", "changed file bind.key", "ams would not be restarted", "sto would be restarted")
+	a.remove("host_vars")
 
-	t.Log("an edit that is invalid on one machine, and then a valid edit")
-	a.write("rota.yaml", edited)
-	a.write("host_vars/sto.yml", "rota_node: {dns: {lisen: ':53'}}")
-	a.fail("lisen")
-	a.onAll("grep -c '192.0.2.11' /etc/rota/rota.yaml | grep -x 2 && ! grep -r lisen /etc/rota")
-	a.write("host_vars/sto.yml", "{}")
+	a.write("rota.yaml", a.exampleConfig()+"log: {level: warn}\n")
+	a.preview("needs a restart: log.level", "ams would be restarted")
+}
+
+func (a *ansibleLab) tryInvalidFiles() {
+	a.useExample()
+	const files = "grep -r '' /etc/rota | sha256sum"
+	before := a.onAll(files)
+	a.write("rota.yaml", a.editedConfig())
+	for reason, variables := range map[string]string{
+		"bind.key":                       "rota_secrets: {bind.key: nonsense}",
+		"supports neither node.data_dir": "rota_node: {node: {data_dir: /srv/rota}}",
+		"lisen":                          "rota_node: {dns: {lisen: ':53'}}",
+	} {
+		a.write("host_vars/sto.yml", variables)
+		a.fail(reason)
+	}
+	a.remove("host_vars")
+	if !slices.Equal(a.onAll(files), before) {
+		a.t.Error("files were installed although they are invalid on one machine")
+	}
+}
+
+func (a *ansibleLab) tryEdits() {
+	a.useExample()
+	a.m["ams"].must(a.t, "the client", "start_client")
+	processes := a.onAll(mainProcess)
+	a.write("rota.yaml", a.editedConfig())
 	if out := a.succeed(); len(hostsChangedBy(out, "Put the file in force")) > 0 {
-		t.Errorf("an ordinary edit was forced:\n%s", out)
+		a.t.Errorf("an ordinary edit was forced:\n%s", out)
 	}
 	a.checkCluster("192.0.2.10")
-	if now := a.onAll(process); !slices.Equal(now, processes) {
-		t.Errorf("rota was restarted without a need: %q, then %q", processes, now)
+	if now := a.onAll(mainProcess); !slices.Equal(now, processes) {
+		a.t.Errorf("rota was restarted without a need: %q, then %q", processes, now)
 	}
 
-	t.Log("an edit that needs a restart")
-	a.write("rota.yaml", edited+"log: {level: warn}\n")
-	if out := a.succeed(); len(hostsChangedBy(out, "Restart rota on")) != len(ansibleHosts) {
-		t.Errorf("not all nodes were restarted:\n%s", out)
+	a.t.Log("an edit that needs a restart, together with a changed secret")
+	a.write("rota.yaml", a.exampleConfig()+"log: {level: warn}\n")
+	a.write("group_vars/rota.yml", `rota_secrets: {bind.key: "{{ lookup('file', 'bind.key', rstrip=false) }}"}`)
+	if out := a.succeed(); len(hostsChangedBy(out, "Restart rota on")) != len(a.hosts) {
+		a.t.Errorf("not all nodes were restarted:\n%s", out)
 	}
+	a.onAll("cmp /mnt/bind.key /etc/rota/bind.key && test ! -e /run/rota-ansible")
 	a.checkClient()
-
-	t.Log("a replaced leader, whose edit by hand is in force")
-	leader := a.leader()
-	a.m[leader].must(t, "the edit", `sed -i 's/\[192.0.2.10\]/[192.0.2.11]/' /etc/rota/rota.yaml && rota reload`)
-	a.checkAnswers("192.0.2.11")
-	a.m[leader].must(t, "the new machine", "empty_machine")
+	a.write("rota.yaml", a.exampleConfig())
 	a.succeed()
-	a.checkCluster("192.0.2.10")
+}
 
-	t.Log("an unreachable host, which alone has the cluster's data")
-	a.m["ams"].must(t, "the new machine", "empty_machine")
-	a.m["fra"].must(t, "the new machine", "empty_machine")
+func (a *ansibleLab) tryIncludes() {
+	a.useExample()
+	config := strings.Replace(a.exampleConfig(), "include: node.yaml", "include: [node.yaml, customers/*.yaml]", 1)
+	a.write("rota.yaml", config)
+	a.write("customers/shop.yaml", "include: shop/more.yaml")
+	a.write("customers/shop/more.yaml", "services: {shop.lb.example.org: {endpoints: [192.0.2.11], check: 'http://{}/'}}")
+	a.succeed()
+	const ask = "dig +short @203.0.113.1 shop.lb.example.org"
+	a.m["ams"].do(a.t, step{at: "the included service", command: ask, shown: []string{"192.0.2.11"}})
+
+	a.t.Log("git removes the folder together with its last file")
+	a.onAll("echo '{}' >/etc/rota/customers/by-hand.yaml")
+	a.remove("customers")
+	a.succeed()
+	a.onAll("test $(find /etc/rota/customers -type f) = /etc/rota/customers/by-hand.yaml")
+	a.m["ams"].do(a.t, step{at: "the removed service", command: "dig @203.0.113.1 shop.lb.example.org | grep -o NXDOMAIN", shown: []string{"NXDOMAIN"}})
+}
+
+func (a *ansibleLab) tryWrongKey() {
+	a.useExample()
+	const key = "sha256sum /etc/rota/bind.key"
+	keys := a.onAll(key)
+	a.writeKey(wrongSecret)
+	for range 2 {
+		out := a.fail("has the previous bind.key again")
+		if restarted := hostsChangedBy(out, "Restart rota on"); len(restarted) != 1 {
+			a.t.Errorf("the wrong key has reached %q:\n%s", restarted, out)
+		}
+		if !slices.Equal(a.onAll(key), keys) {
+			a.t.Error("a machine has kept the wrong key for its next boot")
+		}
+		a.checkCluster("192.0.2.10", "192.0.2.11") // this includes that all nodes can write
+	}
+	a.writeKey(peers.DefaultKey().Secret)
+}
+
+func (a *ansibleLab) tryRefusingZone() {
+	a.useExample()
+	a.m["ams"].must(a.t, "the zone", "add_zone_without_updates")
+	const service = "services:\n  www.example.net: {endpoints: [192.0.2.10], check: 'http://{}/', publish: bind}\n"
+	config := strings.Replace(a.exampleConfig(), "services:\n", service, 1)
+	a.write("rota.yaml", config)
+	if out := a.fail("The cluster has new problems"); !strings.Contains(out, "example.net") {
+		a.t.Errorf("the failure does not name the zone:\n%s", out)
+	}
+
+	a.t.Log("the old problem stops no restart")
+	a.write("rota.yaml", config+"log: {level: warn}\n")
+	if out := a.succeed(); len(hostsChangedBy(out, "Restart rota on")) != len(a.hosts) {
+		a.t.Errorf("not all nodes were restarted:\n%s", out)
+	}
+
+	a.t.Log("the old problem does not hide a wrong key")
+	a.writeKey(wrongSecret)
+	if out := a.fail("has the previous bind.key again"); len(hostsChangedBy(out, "Restart rota on")) != 1 {
+		a.t.Errorf("the wrong key has passed the first node:\n%s", out)
+	}
+	a.writeKey(peers.DefaultKey().Secret)
+	a.write("rota.yaml", a.exampleConfig())
+	a.succeed()
+	a.checkCluster("192.0.2.10", "192.0.2.11")
+}
+
+// The replaced leader has an edit by hand that is in force.
+func (a *ansibleLab) tryReplacedLeader() {
+	a.useExample()
+	leader := a.leader()
+	a.m[leader].must(a.t, "the edit", `sed -i '0,/192.0.2.10, /s///' /etc/rota/rota.yaml && rota reload`)
+	a.checkAnswers("192.0.2.11")
+	a.m[leader].must(a.t, "the new machine", "empty_machine")
+	a.succeed()
+	a.checkCluster("192.0.2.10", "192.0.2.11")
+}
+
+func (a *ansibleLab) tryLostMajority() {
+	a.useExample()
+	a.m["ams"].must(a.t, "the new machine", "empty_machine")
+	a.m["fra"].must(a.t, "the new machine", "empty_machine")
+
+	a.t.Log("the only host with the cluster's data is unreachable")
 	a.write("unreachable-203.0.113.1", "")
 	a.fail("UNREACHABLE")
 	a.fail("has not seen sto", "--limit", "ams,fra")
-	a.m["ams"].must(t, "no second cluster", "test ! -e /var/lib/rota")
-	if err := os.Remove(filepath.Join(a.dir, "unreachable-203.0.113.1")); err != nil {
-		t.Fatal(err)
-	}
+	a.m["ams"].must(a.t, "no second cluster", "test ! -e /var/lib/rota")
+	a.remove("unreachable-203.0.113.1")
 
-	t.Log("replaced machines that leave no leader")
 	a.fail("rota cluster recover")
-	a.m["ams"].must(t, "no second cluster", "test ! -e /var/lib/rota/link")
+	a.m["ams"].must(a.t, "no second cluster", "test ! -e /var/lib/rota/link")
+	a.onAll("empty_machine")
+}
 
-	t.Log("an upgrade of a cluster of the last release")
-	a.write("rota.yaml", read(t, "deploy/ansible/rota.yaml"))
+// The cluster of the last release was made by hand.
+func (a *ansibleLab) tryUpgrade() {
+	a.write("rota.yaml", read(a.t, "deploy/ansible/rota.yaml"))
 	a.installLastRelease()
-	leader = a.leader()
-	a.m["ams"].must(t, "the client", "start_client")
+	a.preview("ams would be upgraded")
+	leader := a.leader()
+	a.m["ams"].must(a.t, "the client", "start_client")
 	out := a.succeed()
-	if order := hostsChangedBy(out, "Upgrade the package"); len(order) != len(ansibleHosts) || order[2] != leader {
-		t.Errorf("the nodes were upgraded in the order %q, and %s was the leader:\n%s", order, leader, out)
+	if order := hostsChangedBy(out, "Upgrade the package"); len(order) != len(a.hosts) || order[2] != leader {
+		a.t.Errorf("the nodes were upgraded in the order %q, and %s was the leader:\n%s", order, leader, out)
 	}
 	a.onAll("cmp /usr/bin/rota /mnt/rota && cmp /proc/$(systemctl show -P MainPID rota)/exe /mnt/rota")
 	a.checkCluster("192.0.2.10", "192.0.2.11")
 	a.checkClient()
+}
 
-	t.Log("an edit that fails at the first restart, because its port is in use")
-	leader = a.leader()
-	leadersProcess := a.m[leader].output(t, process)
-	a.write("rota.yaml", read(t, "deploy/ansible/rota.yaml")+`api: {listen: "127.0.0.1:3648"}`+"\n")
+// The edit fails at the first restart, because its port is in use.
+func (a *ansibleLab) tryFailedRestart() {
+	a.useExample()
+	leader := a.leader()
+	leadersProcess := a.m[leader].output(a.t, mainProcess)
+	a.write("rota.yaml", a.exampleConfig()+`api: {listen: "127.0.0.1:3648"}`+"\n")
 	a.fail("has new problems after the restart")
-	if a.m[leader].output(t, process) != leadersProcess {
-		t.Error("the role has gone on to restart the leader")
+	if a.m[leader].output(a.t, mainProcess) != leadersProcess {
+		a.t.Error("the role has gone on to restart the leader")
 	}
 }
 
-// ansibleLab is a copy of deploy/ansible, and the three empty machines of its inventory. They see the copy as /mnt.
-type ansibleLab struct {
-	t   *testing.T
-	dir string
-	m   machines
-}
-
-// enterMachine stands in for ssh. Its last two arguments are the address and the command.
-const enterMachine = `#!/bin/bash
-cd "$(dirname "$0")" && address=${*: -2:1}
-[[ ! -e unreachable-$address ]] || { echo "ssh: connect to host $address port 22: No route to host" >&2; exit 255; }
-exec nsenter --target "$(<"pid-$address")" --pid --mount --net --uts --ipc --cgroup --root --wdns=/root \
-	env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 HOME=/root sh -c "${*: -1}"
-`
-
-func newAnsibleLab(t *testing.T) *ansibleLab {
-	t.Helper()
-	peers.Program(t, "ansible-playbook", "ansible-core")
-	old := peers.Released(t, rotavalues.ReleaseWithOldestFormat)
-	a := &ansibleLab{t: t, dir: t.TempDir()}
-	a.m = bootMachinesWith(t, a.dir, "", "fra", "sto")
-	runInRoot(t, "cp", "-r", "-t", a.dir, "deploy/ansible/.", "test/docs/ansible.sh")
-	a.makePackage("old.deb", "1", old)
-	a.makePackage("rota.deb", "2", filepath.Join(a.dir, "rota"))
-
-	key := peers.DefaultKey()
-	a.write("bind.key", fmt.Sprintf("key rota { algorithm %s; secret %q; };\n", key.Algorithm, key.Secret))
-	a.write("group_vars/rota.yml", `rota_secrets: {bind.key: "{{ lookup('file', 'bind.key') }}"}`)
-	a.write("ssh", enterMachine)
-	for name, machine := range a.m {
-		a.write("pid-"+networkOf[name]+".1", childOf(t, childOf(t, strconv.Itoa(machine.shell.Process.Pid), "nsenter"), "bash"))
-	}
-	a.onAll(". /mnt/ansible.sh && empty_machine")
-	a.m["ams"].must(t, "the key in BIND", "allow_updates")
-	return a
-}
-
-// makePackage packs a program with the unit, the configuration and the scripts of the real package. It leaves out the
-// documents and the compression, which take time.
-func (a *ansibleLab) makePackage(file, version, program string) {
-	a.t.Helper()
-	const script = `install -D "$1" "$0/usr/bin/rota"
-		install -D -m 0644 -t "$0/usr/lib/systemd/system" config/rota.service
-		install -D -m 0644 -t "$0/etc/rota" deploy/linux/rota.yaml
-		install -D -t "$0/DEBIAN" deploy/linux/deb/p*
-		echo /etc/rota/rota.yaml >"$0/DEBIAN/conffiles"
-		printf 'Package: rota\nVersion: %s\nArchitecture: all\nMaintainer: test\nDescription: test\n' "$2" >"$0/DEBIAN/control"
-		dpkg-deb -Znone --build "$0" "$3"
-		rm -r "$0"`
-	runInRoot(a.t, "sh", "-ec", script, filepath.Join(a.dir, "tree"), program, version, filepath.Join(a.dir, file))
-}
-
-// write saves a file in the copy of deploy/ansible. All files are executable, because one of them is a script.
-func (a *ansibleLab) write(name, content string) {
-	a.t.Helper()
-	path := filepath.Join(a.dir, name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		a.t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(content), 0o755); err != nil {
-		a.t.Fatal(err)
-	}
-}
-
-// play runs the playbook with its most talkative output, which must contain neither a secret nor a join token.
-func (a *ansibleLab) play(args ...string) (string, error) {
-	a.t.Helper()
-	cmd := exec.Command("ansible-playbook", append([]string{"-i", "inventory.yml", "playbook.yml", "--diff", "-vvv"}, args...)...)
-	cmd.Dir = a.dir
-	cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "ANSIBLE_HOME="+filepath.Join(a.dir, "home"), "ANSIBLE_NOCOLOR=1",
-		"ANSIBLE_SSH_EXECUTABLE="+filepath.Join(a.dir, "ssh"), "ANSIBLE_SSH_TRANSFER_METHOD=piped",
-		"ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3", "ANSIBLE_INTERNAL_POLL_INTERVAL=0.02")
-	output, err := cmd.CombinedOutput()
-	out := string(output)
-	for _, secret := range []string{peers.DefaultKey().Secret, "rota1."} {
-		if strings.Contains(out, secret) {
-			a.t.Errorf("the output of Ansible contains %q", secret)
+// One machine is enough for the forms of addresses and secrets, and for the units of rota-drain@.
+func TestAnsibleOnOneMachine(t *testing.T) {
+	testhelp.Full(t)
+	testhelp.Parallel(t)
+	withEachAnsible(t, func(t *testing.T, program string) {
+		a := newAnsibleLab(t, program, "ams")
+		ams := a.m["ams"]
+		inventory := regexp.MustCompile(`(?m)^    (fra|sto):.*\n`).ReplaceAllString(read(t, "deploy/ansible/inventory.yml"), "")
+		useAddress := func(address string) {
+			a.write("inventory.yml", strings.Replace(inventory, "192.0.2.1", fmt.Sprintf("%q", address), 1))
+			a.write("ssh", strings.Replace(enterMachine, "pid-$address", "pid-192.0.2.1", 1))
 		}
-	}
-	return strings.Join(ansibleResults.FindAllString(out, -1), "\n"), err
+
+		ams.must(t, "a free port 53", `sed -i 's/^options {/& listen-on-v6 { none; };/' /etc/bind/named.conf.options && rndc reconfig`)
+		ams.must(t, "the address", "ip address add 2001:db8::1/128 dev lo nodad")
+		useAddress("2001:db8::1")
+
+		t.Log("a single node, whose services the role must not replace")
+		ams.must(t, "the single node", `dpkg --install /mnt/rota.deb && sed /^include/d /mnt/rota.yaml >/etc/rota/rota.yaml`)
+		a.fail("rota cluster bootstrap --systemd")
+		a.onAll("empty_machine")
+
+		t.Log("an IPv6 address")
+		a.write("rota.yaml", read(t, "deploy/ansible/rota.yaml"))
+		a.write("google.json", `{"type": "service_account", "private_key": "a\nb"}`)
+		a.write("odd.token", " {a} 'ä' {{ b }}\r\n\n")
+		a.write("group_vars/rota.yml", `
+rota_drain: [192.0.2.10, "label:host=web1"]
+rota_secrets:
+  google.json: "{{ lookup('file', 'google.json') }}"
+  odd.token: "{{ lookup('file', 'odd.token', rstrip=false) }}"`)
+		a.succeed()
+		const drains = `systemctl list-units --plain --no-legend 'rota-drain@*' | cut -d ' ' -f 1`
+		ams.do(t, step{at: "the answer", command: "dig +short @2001:db8::1 www.lb.example.org | sort", shown: []string{"192.0.2.10", "192.0.2.11"}})
+		ams.do(t, step{at: "the units", command: drains, shown: []string{"rota-drain@192.0.2.10.service", `rota-drain@label:host\x3dweb1.service`}})
+		ams.must(t, "the secrets", "cmp /mnt/odd.token /etc/rota/odd.token && cmp <(jq -S . /mnt/google.json) <(jq -S . /etc/rota/google.json)")
+
+		t.Log("a host name that /etc/hosts maps to a loopback address, and fewer secrets and units")
+		ams.must(t, "the name", `zone <<<'ams AAAA 2001:db8::1
+ams A 192.0.2.1' && echo 127.0.1.1 ams.example.org >>/etc/hosts`)
+		useAddress("ams.example.org")
+		a.write("group_vars/rota.yml", "rota_drain: [192.0.2.10]")
+		a.succeed()
+		a.checkAnswers("192.0.2.10", "192.0.2.11")
+		ams.must(t, "the removal", `! ls -R /etc/rota /etc/systemd/system | grep -e google -e odd -e web1`)
+		ams.must(t, "the remaining unit", "systemctl is-enabled rota-drain@192.0.2.10")
+
+		t.Log("an endpoint on this machine without a unit")
+		ams.must(t, "the address", "ip address add 192.0.2.11/32 dev lo && systemctl restart rota-drain@192.0.2.10")
+		ams.must(t, "the warning", `timeout 120 sh -c 'until systemctl show -P StatusText rota-drain@192.0.2.10 |
+			grep "WARNING: no enabled instance of this unit drains www.lb.example.org/192.0.2.11 on"; do sleep 0.2; done'`)
+	})
 }
 
-// ansibleResults finds the names and results of tasks in the verbose output, and the details of failures.
-var ansibleResults = regexp.MustCompile(`(?m)^(?:fatal|failed): (?s:.*?)^\}|^(?:TASK|ERROR|changed:|\w+ +: ok=).*`)
-
-func (a *ansibleLab) succeed() string {
-	a.t.Helper()
-	out, err := a.play()
-	if err != nil {
-		a.t.Fatalf("ansible-playbook: %v\n%s", err, out)
-	}
-	return out
-}
-
-func (a *ansibleLab) fail(reason string, args ...string) {
-	a.t.Helper()
-	if out, err := a.play(args...); err == nil || !strings.Contains(out, reason) {
-		a.t.Fatalf("ansible-playbook must fail with %q: %v\n%s", reason, err, out)
-	}
-}
-
-// hostsChangedBy returns the hosts that were changed by the tasks whose names begin with task, in their order.
-func hostsChangedBy(out, task string) (hosts []string) {
-	changed := regexp.MustCompile(`(?m)^changed: \[(?:\w+ -> )?(\w+)`)
-	for _, results := range strings.Split(out, "TASK [rota : ") {
-		if strings.HasPrefix(results, task) {
-			for _, match := range changed.FindAllStringSubmatch(results, -1) {
-				hosts = append(hosts, match[1])
-			}
-		}
-	}
-	return hosts
-}
-
-// onAll runs a command that must succeed on each machine, and returns the outputs.
-func (a *ansibleLab) onAll(command string) (outputs []string) {
-	a.t.Helper()
-	for _, name := range ansibleHosts {
-		outputs = append(outputs, a.m[name].output(a.t, command))
-	}
-	return outputs
-}
-
-func (a *ansibleLab) leader() string {
-	a.t.Helper()
-	return strings.TrimSpace(a.m["ams"].output(a.t, "rota cluster status -o json | jq -er .leader"))
-}
-
-// checkCluster checks that the machines are the voters of one cluster, answer with these addresses, and admit nobody.
-func (a *ansibleLab) checkCluster(addresses ...string) {
-	a.t.Helper()
-	voters := []string{"NODE …", "ams voter yes …", "fra voter yes …", "sto voter yes …", "no problems found"}
-	a.m["ams"].do(a.t, step{at: "the members", command: "rota cluster verify", shown: voters})
-	a.onAll(`rota cluster tokens -o json | jq -e 'all(.items[]; .state != "open")'`)
-	a.checkAnswers(addresses...)
-}
-
-func (a *ansibleLab) checkAnswers(addresses ...string) {
-	a.t.Helper()
-	for _, name := range ansibleHosts {
-		ask := fmt.Sprintf("dig +short @%s.1 www.lb.example.org | sort", networkOf[name])
-		a.m["ams"].do(a.t, step{at: "the answer of " + name, command: ask, shown: addresses})
-	}
-}
-
-func (a *ansibleLab) checkClient() {
-	a.t.Helper()
-	a.m["ams"].do(a.t, step{at: "the client", command: "stop_client", shown: []string{"4 servers have answered"}})
-}
-
-// installLastRelease makes a cluster by hand, as the guide to clusters does.
-func (a *ansibleLab) installLastRelease() {
-	a.t.Helper()
-	a.onAll("empty_machine && dpkg --install /mnt/old.deb")
-	a.m["ams"].must(a.t, "the first node", `sed '/^include/d; s/^dns:/&\n  listen: 192.0.2.1:53/' /mnt/rota.yaml >/etc/rota/rota.yaml &&
-		rota cluster bootstrap --systemd --advertise 192.0.2.1 --uses 2`)
-	for _, name := range ansibleHosts[1:] {
-		a.m.copy(a.t, "ams", "rota.join", networkOf[name], "")
-		a.m[name].must(a.t, "a further node", "rota cluster join --systemd @rota.join")
+func TestAnsibleLint(t *testing.T) {
+	testhelp.Full(t)
+	program := newestAnsible(t, "ansible-lint")
+	dir := t.TempDir() // ansible-lint writes into the project
+	runInRoot(t, "cp", "-r", "deploy/ansible/.", dir)
+	lint := exec.Command(program, "--offline", "--strict", "--nocolor")
+	lint.Dir = dir
+	lint.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"))
+	if out, err := lint.CombinedOutput(); err != nil {
+		t.Errorf("ansible-lint: %v\n%s", err, out)
 	}
 }

@@ -13,3 +13,6 @@ rota_node: {}
 
 # The content of each secret, by its file name in /etc/rota.
 rota_secrets: {}
+
+# The instances of rota-drain@ on this node, such as 192.0.2.10 or label:host=web1.
+rota_drain: []

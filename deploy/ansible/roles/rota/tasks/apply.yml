@@ -4,17 +4,9 @@
 # the dry run reports any other error.
 - name: Reload the edited configuration
   ansible.builtin.command: rota reload
-  when: rota_has_data and rota_config_copy is changed
+  when: rota_has_data and rota_changes is changed
+  changed_when: true
   failed_when: false
-
-# The reasons for a restart are read from the machine, so that they survive an interrupted run.
-- name: Look for files that have changed since the service started
-  ansible.builtin.command:
-    argv: "{{ ['find'] + rota_read_at_start + ['-newer', '/run/systemd/units/invocation:rota.service'] }}"
-  vars:
-    rota_read_at_start: "{{ (['node.yaml'] + rota_secrets | list) | map('regex_replace', '^', '/etc/rota/') | list }}"
-  register: rota_newer_files
-  changed_when: false
 
 - name: Read the status of each node
   ansible.builtin.command: rota cluster status -o json
@@ -38,10 +30,9 @@
 - name: Decide which nodes need an upgrade or a restart
   ansible.builtin.set_fact:
     rota_needs_upgrade: "{{ rota_is_outdated }}"
-    rota_needs_restart: "{{ rota_is_outdated or rota_newer_files.stdout != '' or rota_edit_waits }}"
+    rota_needs_restart: "{{ rota_is_outdated or rota_changes.needs_restart or rota_edit_waits }}"
     rota_leads: "{{ (rota_status.stdout | from_json).leading }}"
   vars:
-    rota_is_outdated: "{{ rota_has_data and rota_installed.stdout == 'different' }}"
     rota_troubles: "{{ (rota_status.stdout | from_json).trouble_kinds | default([]) }}"
     rota_edit_waits: "{{ rota_troubles | intersect(rota_restart_troubles) | length > 0 }}"
 
@@ -49,13 +40,10 @@
 - name: Check that all nodes answer before a restart
   when: rota_to_restart | length > 0
   run_once: true
-  vars:
-    rota_all_answer: >-
-      {{ rota_before.stdout != '' and (rota_before.stdout | from_json).members | rejectattr('answers') | list == [] }}
   block:
     - name: Verify the cluster before a restart
       ansible.builtin.command: rota cluster verify -o json
-      register: rota_before
+      register: rota_verification
       until: rota_all_answer | bool
       retries: 10
       delay: 2
@@ -67,13 +55,13 @@
       ansible.builtin.fail:
         msg: >-
           The role restarts no node while a node does not answer. Repair or remove that node, and run the playbook again:
-          {{ (rota_before.stdout | from_json).problems | join('; ') if rota_before.stdout else rota_before.stderr }}
+          {{ rota_report.problems | join('; ') }}
       when: not rota_all_answer | bool
 
 - name: Restart one node at a time
   ansible.builtin.include_tasks: restart.yml
   loop: "{{ rota_to_restart }}"
-  loop_control: {loop_var: rota_host}
+  loop_control: {loop_var: rota_host, index_var: rota_turn}
   run_once: true
 
 - name: Compare the file with the configuration in force
@@ -84,14 +72,33 @@
 - name: Put the file in force
   ansible.builtin.command: rota reload --force
   when: (rota_dry_run.stdout | from_json).edit.changes | length > 0
+  changed_when: true
   throttle: 1
 
-- name: Verify the cluster
-  ansible.builtin.command: rota cluster verify
-  register: rota_verification
-  until: rota_verification.rc == 0
-  retries: 30
-  delay: 2
-  when: (rota_newcomers + rota_to_restart) | length > 0
-  changed_when: false
+# An edit applies to all nodes at once, so the role can only verify it afterwards.
+- name: Verify the result
   run_once: true
+  vars:
+    rota_excused_nodes: "{{ groups[rota_group] | difference(ansible_play_batch) }}" # they lack the edit
+    rota_excused_kinds: []
+  block:
+    - name: Verify the cluster
+      ansible.builtin.command: rota cluster verify -o json
+      register: rota_verification
+      until: rota_new_problems | length == 0
+      retries: 30
+      delay: 2
+      changed_when: false
+      failed_when: false
+
+    - name: Stop if the cluster has new problems
+      ansible.builtin.fail:
+        msg: >-
+          The cluster has new problems, and your files are in force. Remove the cause, or revert your edit and run the
+          playbook again: {{ rota_new_problems | join('; ') }}
+      when: rota_new_problems | length > 0
+
+    - name: Show the problems that this run has not caused
+      ansible.builtin.debug:
+        msg: "{{ rota_report.problems | map('regex_replace', '^', 'WARNING: ') | list }}"
+      when: rota_report.problems | length > 0

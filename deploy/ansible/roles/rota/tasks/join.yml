@@ -4,11 +4,13 @@
   ansible.builtin.command:
     argv: [rota, cluster, remove, "{{ rota_host }}"]
   when: rota_host in (rota_status.stdout | from_json).members | map(attribute='name')
+  changed_when: true
   delegate_to: "{{ rota_sponsor }}"
 
 - name: Create a join token for {{ rota_host }}
   ansible.builtin.command: rota cluster token --for 10m
   register: rota_token
+  changed_when: true
   failed_when: false
   no_log: true
   delegate_to: "{{ rota_sponsor }}"
@@ -19,6 +21,7 @@
     stdin: "{{ rota_token.stdout }}"
   register: rota_join
   when: rota_token.rc == 0
+  changed_when: true
   failed_when: false
   no_log: true
   delegate_to: "{{ rota_host }}"
@@ -27,8 +30,9 @@
   when: rota_token.rc != 0 or rota_join.rc != 0
   delegate_to: "{{ rota_sponsor }}"
   block:
-    - ansible.builtin.import_tasks: revoke.yml
+    - name: Revoke the unused token
+      ansible.builtin.import_tasks: revoke.yml
 
-    - name: Report why {{ rota_host }} has not joined
+    - name: Report the failed join of {{ rota_host }}
       ansible.builtin.fail:
         msg: "{{ rota_join.stderr_lines | default(rota_token.stderr_lines) }}"

@@ -9,7 +9,8 @@
 - name: Create the cluster
   # The join file contains secrets, and is not needed. Its token is revoked below.
   ansible.builtin.shell: rota cluster bootstrap --systemd --join-file - >/dev/null
-  when: not rota_members and inventory_hostname == rota_sponsor
+  when: rota_members | length == 0 and inventory_hostname == rota_sponsor
+  changed_when: true
 
 - name: Wait for a leader
   ansible.builtin.command: rota cluster status -o json
@@ -37,4 +38,5 @@
   loop_control: {loop_var: rota_host}
   run_once: true
 
-- ansible.builtin.import_tasks: revoke.yml
+- name: Revoke the tokens of this run
+  ansible.builtin.import_tasks: revoke.yml

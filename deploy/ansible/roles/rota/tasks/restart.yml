@@ -1,49 +1,101 @@
-# Upgrades or restarts rota_host.
+# Upgrades or restarts rota_host, with its changed secrets.
 
 - name: Restart {{ rota_host }}
   delegate_to: "{{ rota_host }}"
   vars:
-    # Old problems do not count, and neither do those of files that are not yet in force.
+    rota_waiting_secrets: "{{ hostvars[rota_host].rota_changes.waiting_secrets }}"
+    # The nodes differ until all have restarted. The verification at the end of the run covers these problems.
+    rota_excused_nodes: "{{ rota_to_restart[rota_turn + 1 :] + groups[rota_group] | difference(ansible_play_batch) }}"
+    rota_excused_kinds: [config_differs, source_differs, zone_differs, zones_refused, publisher_differs, publisher_missing]
     rota_is_back: >-
-      {{ rota_after.stdout != ''
-         and (rota_after.stdout | from_json).members | rejectattr('answers') | list == []
-         and (rota_after.stdout | from_json).members | selectattr('behind') | list == []
-         and (rota_after.stdout | from_json).problems | length
-             - (rota_after.stdout | from_json).members | map(attribute='trouble_kinds', default=[]) | flatten
-               | select('in', rota_file_troubles) | list | length
-             <= (rota_before.stdout | from_json).problems | length
-             - (rota_before.stdout | from_json).members | map(attribute='trouble_kinds', default=[]) | flatten
-               | select('in', rota_file_troubles) | list | length }}
+      {{ rota_all_answer and rota_report.members | selectattr('behind') | list == [] and rota_new_problems == [] }}
+    rota_errors: "{{ [rota_upgrade, rota_restart] | select('failed') | map(attribute='msg') | list }}"
   block:
     - name: Make another node the leader in place of {{ rota_host }}
-      ansible.builtin.command: rota cluster transfer
       when: hostvars[rota_host].rota_leads and (rota_status.stdout | from_json).voters > 1
+      block:
+        - name: Transfer the leadership from {{ rota_host }}
+          ansible.builtin.command: rota cluster transfer
+          changed_when: true
+
+        - name: Verify the cluster after the transfer from {{ rota_host }}
+          ansible.builtin.command: rota cluster verify -o json
+          register: rota_verification
+          changed_when: false
+          failed_when: false
+
+        # A leader reports an outage of a DNS provider as failing zones, but a follower reports it as its own problem.
+        - name: Remember the problems that the transfer has given to {{ rota_host }}
+          ansible.builtin.set_fact:
+            rota_known: "{{ rota_known + rota_findings | selectattr('node', 'eq', rota_host) | map(attribute='id') | list }}"
+
+    - name: Install the changed secrets on {{ rota_host }}
+      ansible.builtin.copy:
+        src: "{{ rota_turn_folder }}/next/{{ item }}"
+        dest: /etc/rota/{{ item }}
+        remote_src: true
+        mode: "0600"
+      loop: "{{ rota_waiting_secrets }}"
+      diff: false
 
     - name: Upgrade the package, which restarts rota on {{ rota_host }}
       ansible.builtin.apt:
         deb: "{{ rota_package_copy }}"
+      register: rota_upgrade
       when: hostvars[rota_host].rota_needs_upgrade
+      ignore_errors: true
 
     - name: Restart rota on {{ rota_host }}
       ansible.builtin.systemd:
         name: rota
         state: restarted
+      register: rota_restart
       when: not hostvars[rota_host].rota_needs_upgrade
+      ignore_errors: true
 
     - name: Verify the cluster after the restart of {{ rota_host }}
       ansible.builtin.command: rota cluster verify -o json
-      register: rota_after
-      until: rota_is_back | bool
+      register: rota_verification
+      until: rota_is_back or rota_errors | length > 0
       retries: 30
       delay: 2
       changed_when: false
       failed_when: false
 
-    # With failed_when, Ansible continues after the last retry.
-    - name: Stop if the cluster has new problems after the restart of {{ rota_host }}
-      ansible.builtin.fail:
-        msg: >-
-          The cluster has new problems after the restart of {{ rota_host }}. Remove their cause before you run the
-          playbook again, because the next run restarts the remaining nodes despite them:
-          {{ (rota_after.stdout | from_json).problems | join('; ') if rota_after.stdout else rota_after.stderr }}
-      when: not rota_is_back | bool
+    - name: Handle new problems after the restart of {{ rota_host }}
+      when: not rota_is_back or rota_errors | length > 0
+      block:
+        - name: Put the previous secrets back on {{ rota_host }}
+          ansible.builtin.copy:
+            src: "{{ rota_turn_folder }}/previous/{{ item }}"
+            dest: /etc/rota/{{ item }}
+            remote_src: true
+            mode: "0600"
+          loop: "{{ rota_waiting_secrets }}"
+          diff: false
+
+        # Its failure must not hide the problems in the next task.
+        - name: Start rota with the previous secrets on {{ rota_host }}
+          ansible.builtin.systemd:
+            name: rota
+            state: restarted
+          register: rota_rollback
+          when: rota_waiting_secrets | length > 0
+          ignore_errors: true
+
+        - name: Stop because of the new problems after the restart of {{ rota_host }}
+          ansible.builtin.fail:
+            msg: >-
+              The cluster has new problems after the restart of {{ rota_host }}. {{ rota_advice }}:
+              {{ (rota_errors + rota_new_problems or rota_report.problems or ['a node lacks events']) | join('; ') }}
+          vars:
+            rota_advice: >-
+              {{ 'That node has the previous ' ~ rota_waiting_secrets | join(', ') ~ ' again. Correct rota_secrets, and run the playbook again'
+                 if rota_waiting_secrets else
+                 'Remove their cause before you run the playbook again, because the next run restarts the remaining nodes despite them' }}
+
+    - name: Delete the copies of the secrets on {{ rota_host }}
+      ansible.builtin.file:
+        path: "{{ rota_turn_folder }}"
+        state: absent
+      when: rota_waiting_secrets | length > 0

@@ -11,3 +11,4 @@
   loop: >-
     {{ (rota_tokens.stdout | default('{}') | from_json).get('items', [])
        | selectattr('state', 'eq', 'open') | selectattr('role', 'eq', 'node') | map(attribute='id') | list }}
+  changed_when: true
