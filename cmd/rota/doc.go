@@ -9,7 +9,7 @@
 //   - Start: demo.go, init.go, doctor.go, run.go, migrate.go
 //   - What is wrong, and why: status.go, explain.go, check.go, top*.go, get*.go, events.go, replay.go, propagation.go,
 //     dig.go, login.go
-//   - Overrides and freezes: override.go (maint, force), drain.go, drain_ready.go (also ready), failover.go, shift.go, freeze.go
+//   - Overrides and freezes: override.go (maint, force), drain.go, drain_ready.go (also ready), drain_machine.go, failover.go, shift.go, freeze.go
 //   - Configuration: validate.go, test.go, reload.go, config.go (also fmt), service.go, notify.go, secret.go
 //   - The formats of the configuration and the API: schema.go (also openapi)
 //   - Records in the DNS: records.go (also drift), records_apply.go (also plan, refresh), records_import.go

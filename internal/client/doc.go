@@ -9,4 +9,5 @@
 //   - Plans and instructions: publishers.go
 //   - Failbacks: failback.go
 //   - Reloads: reload.go
+//   - The verification of a cluster: verify.go
 package client

@@ -10,6 +10,7 @@
 //   - The shutdown: leave.go, clients.go
 //   - The boot: return.go
 //   - The running unit, and the order in which systemd stops services: unit.go, stoporder.go
+//   - Endpoints of this machine that no instance of the unit drains: undrained.go
 package reboot
 
 import (

@@ -7,6 +7,6 @@
 //   - Becoming a member: join.go, bootstraprequest.go, membershiprequest.go, tokens.go
 //   - Commands of operators: members.go, raftadmin.go
 //   - Addresses: address.go, movednodes.go
-//   - Other nodes and clusters: nodehealth.go, nodefacts.go, otherclusters.go, versions.go
+//   - Other nodes and clusters: nodehealth.go, nodefacts.go, otherclusters.go, versions.go, verify.go
 //   - Certificates: clusterca.go, rotateca.go, nodecertificate.go, apicertificate.go, stored_ca.go
 package membership
