@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status/problem"
-	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // Urgency says whether the reader of a message must get up. It changes no level, and decides nothing about who is told.
@@ -84,21 +84,27 @@ func (t *serviceTrouble) isAsOrdered() bool {
 }
 
 // onlyUncheckedAreLeft reports whether failures have left the clients only endpoints without a check, such as a sorry
-// server. These count as up whatever they serve. An endpoint that a person has taken out is no failure.
+// server. These count as up whatever they serve. An endpoint that a person has taken out is no failure, but an endpoint
+// that waits for a manual failback still is.
 func (t *serviceTrouble) onlyUncheckedAreLeft(given *givenAnswer) bool {
 	if len(given.working) == 0 || slices.ContainsFunc(given.working, isChecked) {
 		return false
 	}
-	checked := 0
+	hasFailure := false
 	for i := range t.Endpoints {
-		checked += rota.OneIf(isChecked(&t.Endpoints[i]))
+		e := &t.Endpoints[i]
+		isTakenOut := slices.ContainsFunc(t.taken, func(o *rota.Override) bool { return o.Endpoint.Address == e.Address })
+		if !isChecked(e) || isTakenOut {
+			continue
+		}
+		m := t.sel.Candidate(e.Address)
+		awaitsFailback := m != nil && m.Cause == selection.CauseAwaitsFailback
+		if !awaitsFailback && !slices.Contains(t.failing, e) {
+			return false
+		}
+		hasFailure = true
 	}
-	failed := len(immutable.Filter(t.failing, isChecked))
-	takenOut := 0
-	for _, o := range t.taken {
-		takenOut += rota.OneIf(isChecked(t.Endpoint(o.Endpoint.Address)))
-	}
-	return failed > 0 && failed+takenOut == checked
+	return hasFailure
 }
 
 // isChecked reports whether a check decides the health of an endpoint.

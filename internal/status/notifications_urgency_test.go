@@ -96,6 +96,10 @@ func TestUrgencyAtAStandby(t *testing.T) {
 		},
 		{"the main server is still down", withManualFailback, func(x *statustest.Cluster) { x.FailAll(time.Minute, first) }, status.UrgencyNone},
 		{"the name waits for a failback", withManualFailback, failAndReturn, status.UrgencyFailback},
+		{
+			"the clients wait at a sorry server", func(s *rota.Service) { withManualFailback(s); s.Endpoints[1].Checks = nil },
+			failAndReturn, status.UrgencyUnknown,
+		},
 		{"the clients return by themselves", withBackup, failAndReturn, status.UrgencyNone},
 	} {
 		t.Run(c.name, func(t *testing.T) {

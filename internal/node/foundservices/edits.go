@@ -313,7 +313,8 @@ func describeDifference(own rota.SourceInput, older bool) string {
 		return "this block was added, changed or removed on another node, so its services stay as they are while this node leads: " +
 			"copy the configuration file of that node to this one, or run `rota reload --force` here"
 	case own.File == "":
-		return "this block was added, changed or removed on this node, but only the leader's counts: copy the configuration file to the other nodes"
+		return "this block was added, changed or removed on this node, but only the leader's counts: " +
+			"copy the configuration file to the other nodes, or restart them if a variable has changed"
 	case older:
 		return own.Path + " on this node is older than the targets in force, so it is not used: copy the newer file to this node, or change the targets in this file"
 	}
