@@ -33,7 +33,7 @@ func TestRisksThatShareACodeShareTheirCondition(t *testing.T) {
 // The manual's table is made from the code, so it cannot differ from what the commands use.
 func TestRisksInTheManual(t *testing.T) {
 	const (
-		path = "../../docs/guides/readiness.md"
+		path = "../../docs/reference/tests.md"
 		head = "| risk or defect | condition | `validate --strict` | `test` | `doctor --strict` |\n|---|---|---|---|---|\n"
 	)
 	text, err := os.ReadFile(path)
