@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/constant"
 	"go/types"
+	"sync"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
@@ -15,13 +16,8 @@ import (
 // place when somebody adds a state.
 func TestEnumsAreWrittenAsConstants(t *testing.T) {
 	testhelp.Long(t)
-	const needed = packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesInfo
-	loaded, err := packages.Load(&packages.Config{Dir: "..", Mode: needed}, "./cmd/...", "./internal/...")
-	if err != nil || packages.PrintErrors(loaded) > 0 {
-		t.Fatalf("the packages cannot be loaded: %v", err)
-	}
 	declared := 0
-	for _, p := range loaded {
+	for _, p := range typedSource(t) {
 		for _, file := range p.Syntax {
 			ast.Inspect(file, func(node ast.Node) bool {
 				if declaresEnumConstant(p, node) {
@@ -39,6 +35,21 @@ func TestEnumsAreWrittenAsConstants(t *testing.T) {
 	if declared == 0 {
 		t.Error("no constant of an enum was found")
 	}
+}
+
+var loadTypedSource = sync.OnceValues(func() ([]*packages.Package, error) {
+	const needed = packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesInfo
+	return packages.Load(&packages.Config{Dir: "..", Mode: needed}, "./cmd/...", "./internal/...")
+})
+
+// typedSource returns the packages of the program with their types.
+func typedSource(t *testing.T) []*packages.Package {
+	t.Helper()
+	loaded, err := loadTypedSource()
+	if err != nil || packages.PrintErrors(loaded) > 0 {
+		t.Fatalf("the packages cannot be loaded: %v", err)
+	}
+	return loaded
 }
 
 // enumMethod returns the method that tools/enum has given a type, or nil.

@@ -161,7 +161,7 @@ func (c *Collector) WriteMetrics(w MetricWriter) {
 		Node: c.o.Node, Now: c.o.Now, State: c.o.Source.State, Reports: c.o.Reports, Cluster: c.o.Cluster,
 		Publishers: c.o.Publishers, Proof: c.o.Proof, LastSeen: c.o.LastSeen, Frozen: c.o.Frozen, Answered: c.o.Answered,
 		Failover: c.o.Failover,
-	}).View()
+	}).OwnView().View()
 	s := v.State
 	w.Gauge("rota_build_info", "The build of this process.", 1, "version", c.o.Version, "goversion", runtime.Version())
 	w.Gauge("rota_state_index", "Index of the last event in the state.", float64(s.Index()))

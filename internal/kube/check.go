@@ -60,7 +60,8 @@ func (m *checkMaker) chosen(checks []rota.Use, s *corev1.Service, host string, a
 		c := *u.Check.WithHost(rota.NameOfService, host)
 		if atNodes {
 			m.useOtherPort(s, &c)
-			if slices.Contains(rota.KindsWithConnectionCount, c.Kind) {
+			// A TCP check that does more than connect gets no count, which would change the ids of stored verdicts.
+			if slices.Contains(rota.KindsWithConnectionCount, c.Kind) && (c.Kind != rota.KindTCP || c.OnlyConnects() && !c.Watch) {
 				c.Count = cmp.Or(c.Count, m.connections(s, c.Port))
 			}
 		}

@@ -257,12 +257,6 @@ func TestChecks(t *testing.T) {
 	if w.translate(); w.before[0].Endpoints[0].Checks[0].Check.Count != connectionsToAnyPod {
 		t.Error("a living node fails a chosen check while kube-proxy passes connections to the pods of a dead one")
 	}
-	w = newWorld(service("web", 8000, cluster1), n1, pods("web", "n1"))
-	w.cluster.inside = true
-	w.source.Endpoint.Checks = []rota.Use{{Check: &rota.Check{Kind: rota.KindTCP, Port: 8000, Watch: true}}}
-	if w.translate(); w.before[0].Endpoints[0].Checks[0].Check.Count != connectionsToAnyPod {
-		t.Error("a TCP check that does more than connect gets only one connection")
-	}
 	w = newWorld(service("web", 8000), n1, pods("web", "n1"))
 	w.source.Endpoint.Checks = []rota.Use{{Check: &rota.Check{Kind: rota.KindICMP}}}
 	w.want(t, "configured", "web.default.kubernetes: 10.0.0.1 icmp://{} by k8s")

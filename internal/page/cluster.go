@@ -180,7 +180,7 @@ func (p *cluster) addZones(list []status.PublisherStatus, readsDNS func(publishe
 				row.Look = lookHeld
 			case status.ZoneFailing:
 				row.Look = lookFailing
-			default: // frozen, dry-run, released: a person wants it
+			default: // frozen, dry-run, released, or a state that only a newer leader knows
 				row.Look = lookHeld.as(string(z.State))
 			}
 			if z.State == status.ZoneFailing && z.Failures > 1 {

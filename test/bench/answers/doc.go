@@ -1,2 +1,2 @@
-// Package answers measures rota's name server beside gdnsd, Knot, NSD and CoreDNS: see docs/reference/performance.md.
+// Package answers measures rota's name server beside gdnsd, Knot, NSD and CoreDNS: see contributing/benchmarks.md.
 package answers

@@ -1,2 +1,2 @@
-// Package outage measures what clients get during outages, from rota and from gdnsd: see docs/reference/performance.md.
+// Package outage measures what clients get during outages, from rota and from gdnsd: see contributing/benchmarks.md.
 package outage
