@@ -85,6 +85,7 @@ type Access struct {
 	zones    map[rota.Name]*zoneAccess
 	at       time.Time // of the newest evidence
 	schedule trialSchedule
+	offered  map[rota.Name]bool // the zones and services of the last round of trials
 }
 
 // zoneAccess is the evidence for one zone. Faults of different sources are kept apart, because a success of one

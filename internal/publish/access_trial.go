@@ -44,8 +44,9 @@ func (p *Publisher) TrialIsDue() bool {
 // Try tests whether this node could write to the DNS, and changes nothing there. It reads the DNS, and also asks a
 // name server for the right to write. A script or webhook is not called. AccessReport has the result.
 //
-// A round tries the zone that has waited longest, and one zone that has a fault. It sends nothing if the trials have
-// used up their part of the rate limit. Try returns an error only if ctx has ended.
+// A round tries the zones that were added since the last round, or else the zone that has waited longest. It also tries
+// one zone that has a fault. It sends nothing if the trials have used up their part of the rate limit.
+// Try returns an error only if ctx has ended.
 func (p *Publisher) Try(ctx context.Context, o TrialOptions) error {
 	a := p.o.Access
 	select {
@@ -64,7 +65,7 @@ func (p *Publisher) Try(ctx context.Context, o TrialOptions) error {
 	}
 	var chosen []trialTarget
 	if sends && a.schedule.allowsExtra(time.Now()) {
-		chosen = a.choose(targets, o.Zones)
+		chosen = a.choose(targets, slices.Concat(o.Zones, a.takeAdded(targets)))
 	}
 	a.mu.Unlock()
 
@@ -244,6 +245,25 @@ func (a *Access) endRounds(hasTrials bool) {
 		}
 		z.round = nil
 	}
+}
+
+// maxAddedTrials limits the requests of one round after a large edit. The further zones wait for their turn.
+const maxAddedTrials = 4
+
+// takeAdded returns the zones that the last round did not know. They go first, because `rota cluster verify` waits only
+// for one round after a reload, and 25 zones need 25 rounds. a.mu must be held.
+func (a *Access) takeAdded(targets []trialTarget) (added []rota.Name) {
+	last := a.offered
+	a.offered = map[rota.Name]bool{}
+	for _, t := range targets {
+		// A target goes by the name of its service until its zone is found.
+		a.offered[t.name()], a.offered[t.service] = true, true
+		isAdded := len(last) > 0 && !last[t.name()] && !last[t.service]
+		if isAdded && len(added) < maxAddedTrials {
+			added = append(added, t.name())
+		}
+	}
+	return added
 }
 
 // choose returns the targets of a round. asked is TrialOptions.Zones. a.mu must be held.

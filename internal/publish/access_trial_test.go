@@ -236,3 +236,27 @@ func TestRefusedKeyIsTriedSeldom(t *testing.T) {
 		}
 	})
 }
+
+func TestAddedZoneIsTriedFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		services := publishtest.InTenZones("2001:db8::1")
+		added := services[9].Zone
+		server := &rightsServer{counted: newCounted(t), refuses: func(k rota.Key) bool { return k.Name.In(added) }}
+		access := NewAccess()
+		tryWith := func(services []rota.Service) []Fault {
+			o := defaultOptions(publishtest.NewSource(t, services...), server)
+			o.Access = access
+			p := New(o)
+			if err := p.Try(t.Context(), TrialOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			return p.AccessReport().Faults
+		}
+		if faults := tryWith(services[:9]); len(faults) > 0 || len(server.checked) > 3 {
+			t.Fatalf("the first round has checked %v, and found %+v", server.checked, faults)
+		}
+		if faults := tryWith(services); len(faults) != 1 || faults[0].Zone != added {
+			t.Errorf("the round after the reload has found %+v", faults)
+		}
+	})
+}
