@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/logging"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -88,7 +90,7 @@ type ClusterVerification struct {
 
 // ClusterFinding is one problem that a verification has found.
 type ClusterFinding struct {
-	ID      string `json:"id" doc:"It stays the same while the problem lasts, even if the text changes or the node restarts."`
+	ID      string `json:"id" doc:"It stays the same while the problem lasts, even if the text changes or the node restarts. All findings about a DNS that the leader finds down have the same id."`
 	Node    string `json:"node" doc:"The member that has the problem; empty: the cluster as a whole."`
 	Kind    string `json:"kind" doc:"Such as silent, cannot_write or config_differs."`
 	Subject string `json:"subject,omitempty" doc:"Such as a publisher, if a node can have several problems of this kind."`
@@ -97,14 +99,42 @@ type ClusterFinding struct {
 
 // AddProblem adds a problem to both lists. The trouble identifies the problem, and the text describes it.
 func (v *ClusterVerification) AddProblem(t rota.Trouble, text string) {
-	owner := t.Node
-	if t.Kind == rota.TroubleLeaderCannotWrite { // the next leader inherits a zone that refuses updates
-		owner = ""
-	}
-	id := strings.Join([]string{owner, string(t.Kind), t.Subject, t.Facts.Code}, "/")
-	v.Findings = append(v.Findings, ClusterFinding{ID: id, Node: t.Node, Kind: string(t.Kind), Subject: t.Subject, Text: text})
+	finding := ClusterFinding{ID: findingID(t), Node: t.Node, Kind: string(t.Kind), Subject: t.Subject, Text: text}
+	v.Findings = append(v.Findings, finding)
 	v.Problems = append(v.Problems, text)
 	v.OK = false
+}
+
+// outageCodes are the errors of a DNS that is down, as opposed to a DNS that refuses a key or a zone.
+var outageCodes = []provider.Code{provider.CodeUnreachable, provider.CodeServfail}
+
+func findingID(t rota.Trouble) string {
+	if t.Kind == rota.TroubleLeaderCannotWrite {
+		if slices.Contains(outageCodes, provider.Code(t.Facts.Code)) {
+			return outageID(t.Facts.Publisher) // After a reload, the leader cannot even find the zones.
+		}
+		t.Node = "" // The next leader inherits a zone that refuses updates.
+	}
+	return strings.Join([]string{t.Node, string(t.Kind), t.Subject, t.Facts.Code}, "/")
+}
+
+func outageID(publisher string) string {
+	return findingID(rota.Trouble{Kind: rota.TroubleLeaderCannotWrite, Subject: publisher, Facts: rota.TroubleFacts{Code: "down"}})
+}
+
+// JoinOutagesOfDNS gives the leader's id to each node that finds the same DNS down. The other nodes notice such an
+// outage only at their next test, which a reload causes, so the outage would otherwise look like a result of the edit.
+func (v *ClusterVerification) JoinOutagesOfDNS() {
+	for i, f := range v.Findings {
+		hasCode := func(code provider.Code) bool {
+			facts := rota.TroubleFacts{Code: string(code)}
+			return f.ID == findingID(rota.Trouble{Node: f.Node, Kind: rota.TroubleCannotWrite, Subject: f.Subject, Facts: facts})
+		}
+		isLeadersOutage := func(other ClusterFinding) bool { return other.ID == outageID(f.Subject) }
+		if slices.ContainsFunc(outageCodes, hasCode) && slices.ContainsFunc(v.Findings, isLeadersOutage) {
+			v.Findings[i].ID = outageID(f.Subject)
+		}
+	}
 }
 
 // MemberVerification is the state of one member.

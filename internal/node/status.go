@@ -62,6 +62,7 @@ func (n *Node) FailingPublishers() []rota.Trouble {
 				out = append(out, rota.Trouble{
 					Kind: rota.TroubleLeaderCannotWrite, Subject: p.Publisher + " " + zone,
 					Cause: fmt.Sprintf("publisher %s, zone %s: %s", p.Publisher, zone, z.Error),
+					Facts: rota.TroubleFacts{Publisher: p.Publisher, Code: z.Code},
 				})
 			}
 		}

@@ -100,7 +100,7 @@ func (p *Publisher) AwaitsFirstTrial(running bool) bool {
 // confirmsSoon reports whether an early trial will repeat a fault that is not confirmed yet. a.mu must be held.
 func (a *Access) confirmsSoon() bool {
 	for _, z := range a.zones {
-		if z.trial != nil && !z.trial.Confirmed {
+		if z.trial != nil && !z.fault().Confirmed { // The leader's own round may have confirmed it.
 			return a.schedule.allowsExtra(time.Now())
 		}
 	}

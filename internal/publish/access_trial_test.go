@@ -260,3 +260,22 @@ func TestAddedZoneIsTriedFirst(t *testing.T) {
 		}
 	})
 }
+
+// The next trial of a confirmed refusal is 50 seconds away, which is longer than `rota cluster verify` waits.
+func TestRefusalThatARoundHasConfirmedEndsTheFirstTrial(t *testing.T) {
+	for _, isConfirmed := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			services := publishtest.InTenZones("2001:db8::1")[:1]
+			server := &rightsServer{counted: newCounted(t), refuses: func(rota.Key) bool { return true }}
+			p := New(defaultOptions(publishtest.NewSource(t, services...), server))
+			refusal := &Fault{Reason: &provider.Reason{Code: provider.CodeRefused}, Source: FoundByRound, Confirmed: isConfirmed}
+			p.o.Access.change(services[0].Zone, func(z *zoneAccess) { z.round = refusal })
+			if err := p.Try(t.Context(), TrialOptions{Running: true}); err != nil {
+				t.Fatal(err)
+			}
+			if p.AwaitsFirstTrial(true) == isConfirmed {
+				t.Errorf("the round's refusal is confirmed: %v, and the first trial is awaited: %v", isConfirmed, isConfirmed)
+			}
+		})
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // verifyAsCommand does what `rota cluster verify` does, and returns the ids of the problems.
@@ -91,6 +92,37 @@ func TestVerifyKeepsTheIDOfAFailingZoneUnderANewLeader(t *testing.T) {
 		isZone := func(id string) bool { return strings.HasPrefix(id, "/leader_cannot_write/bind ") }
 		if !slices.ContainsFunc(before, isZone) || !slices.Equal(slices.Sorted(slices.Values(before)), slices.Sorted(slices.Values(after))) {
 			c.T.Errorf("the problems were %q, and are now %q", before, after)
+		}
+	})
+}
+
+// The role for Ansible fails a run if the verification afterwards has an id that it lacked before.
+func TestVerifyKeepsTheIDOfAnUnreachableDNSOverAReload(t *testing.T) {
+	testhelp.Long(t)
+	nodetest.WithReadiness(t, nodetest.Raft, 3, nodetest.ReadinessText, func(c *nodetest.Cluster) {
+		distinctIDs := func() string {
+			ids, _ := verifyAsCommand(c.Nodes[0])
+			slices.Sort(ids)
+			return strings.Join(slices.Compact(ids), " ")
+		}
+		follower := c.AwaitFollower()
+		c.Net.Cut(follower.Host, nodetest.DNSHost)
+		time.Sleep(11 * time.Minute)
+		if got, want := distinctIDs(), follower.Name+"/cannot_write/bind/servfail"; got != want {
+			c.T.Errorf("with one node cut off, the ids are %q, want %q", got, want)
+		}
+
+		for _, m := range c.Nodes {
+			c.Net.Cut(m.Host, nodetest.DNSHost)
+		}
+		time.Sleep(11 * time.Minute)
+		before := distinctIDs()
+		for _, m := range c.Nodes {
+			c.Must(m.Reload())
+		}
+		const want = "/leader_cannot_write/bind/down"
+		if after := distinctIDs(); before != want || after != want {
+			c.T.Errorf("the ids were %q, and are now %q", before, after)
 		}
 	})
 }

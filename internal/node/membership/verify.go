@@ -162,6 +162,7 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 	for _, t := range geoIPTroubles(said) {
 		v.AddProblem(t, t.String())
 	}
+	v.JoinOutagesOfDNS()
 	return v, nil
 }
 
