@@ -92,7 +92,7 @@ func (a *ansibleLab) useExample() {
 
 func (a *ansibleLab) tryPreview() {
 	a.write("rota.yaml", a.exampleConfig())
-	a.preview("ams would be installed", "sto would be installed")
+	a.preview("ams would be installed", "sto would be installed. Its files were not validated")
 	a.useExample()
 	if out := a.succeed(); regexp.MustCompile(`changed=[1-9]`).MatchString(out) {
 		a.t.Errorf("the second run has changed something:\n%s", out)
@@ -113,7 +113,7 @@ func (a *ansibleLab) tryInvalidFiles() {
 	before := a.onAll(files)
 	a.write("rota.yaml", a.editedConfig())
 	for reason, variables := range map[string]string{
-		"bind.key":                       "rota_secrets: {bind.key: nonsense}",
+		"bind.key has no TSIG key":       "rota_secrets: {bind.key: nonsense}",
 		"supports neither node.data_dir": "rota_node: {node: {data_dir: /srv/rota}}",
 		"lisen":                          "rota_node: {dns: {lisen: ':53'}}",
 	} {
@@ -157,6 +157,14 @@ func (a *ansibleLab) tryIncludes() {
 	a.write("rota.yaml", config)
 	a.write("customers/shop.yaml", "include: shop/more.yaml")
 	a.write("customers/shop/more.yaml", "services: {shop.lb.example.org: {endpoints: [192.0.2.11], check: 'http://{}/'}}")
+
+	a.t.Log("sto has its own version of a file, and the folder on fra is a link")
+	a.m["sto"].must(a.t, "the file", "mkdir /etc/rota/customers && echo '{}' >/etc/rota/customers/shop.yaml")
+	a.m["fra"].must(a.t, "the link", "mkdir /etc/customers && ln -s /etc/customers /etc/rota/customers")
+	a.fail("has not installed /etc/rota/customers/shop.yaml")
+	a.m["fra"].must(a.t, "the validation has left nothing", `test -z "$(find /etc/customers /run/rota-trial-* -type f 2>/dev/null)"`)
+	a.m["sto"].must(a.t, "the file is unchanged", "grep -qx '{}' /etc/rota/customers/shop.yaml && rm /etc/rota/customers/shop.yaml")
+
 	a.succeed()
 	const ask = "dig +short @203.0.113.1 shop.lb.example.org"
 	a.m["ams"].do(a.t, step{at: "the included service", command: ask, shown: []string{"192.0.2.11"}})
@@ -165,7 +173,7 @@ func (a *ansibleLab) tryIncludes() {
 	a.onAll("echo '{}' >/etc/rota/customers/by-hand.yaml")
 	a.remove("customers")
 	a.succeed()
-	a.onAll("test $(find /etc/rota/customers -type f) = /etc/rota/customers/by-hand.yaml")
+	a.onAll("test $(find /etc/rota/customers/ -type f) = /etc/rota/customers/by-hand.yaml")
 	a.m["ams"].do(a.t, step{at: "the removed service", command: "dig @203.0.113.1 shop.lb.example.org | grep -o NXDOMAIN", shown: []string{"NXDOMAIN"}})
 }
 
@@ -174,7 +182,8 @@ func (a *ansibleLab) tryWrongKey() {
 	const key = "sha256sum /etc/rota/bind.key"
 	keys := a.onAll(key)
 	a.writeKey(wrongSecret)
-	for range 2 {
+	for _, stateOfSto := range []string{"stop", "start"} {
+		a.m["sto"].must(a.t, "a stopped member must also keep its key", "systemctl "+stateOfSto+" rota")
 		out := a.fail("has the previous bind.key again")
 		if restarted := hostsChangedBy(out, "Restart rota on"); len(restarted) != 1 {
 			a.t.Errorf("the wrong key has reached %q:\n%s", restarted, out)
@@ -193,11 +202,14 @@ func (a *ansibleLab) tryRefusingZone() {
 	const service = "services:\n  www.example.net: {endpoints: [192.0.2.10], check: 'http://{}/', publish: bind}\n"
 	config := strings.Replace(a.exampleConfig(), "services:\n", service, 1)
 	a.write("rota.yaml", config)
-	if out := a.fail("The cluster has new problems"); !strings.Contains(out, "example.net") {
+	namesZone := regexp.MustCompile(`The cluster has new problems.*example\.net`)
+	if out := a.fail("The cluster has new problems"); !namesZone.MatchString(out) {
 		a.t.Errorf("the failure does not name the zone:\n%s", out)
 	}
 
-	a.t.Log("the old problem stops no restart")
+	a.t.Log("the old problem stops no restart, even if it appears on a node that was down")
+	follower := a.hosts[slices.IndexFunc(a.hosts, func(name string) bool { return name != a.leader() })]
+	a.m[follower].must(a.t, "the stopped node", "systemctl stop rota")
 	a.write("rota.yaml", config+"log: {level: warn}\n")
 	if out := a.succeed(); len(hostsChangedBy(out, "Restart rota on")) != len(a.hosts) {
 		a.t.Errorf("not all nodes were restarted:\n%s", out)
@@ -258,13 +270,16 @@ func (a *ansibleLab) tryUpgrade() {
 	a.checkClient()
 }
 
-// The edit fails at the first restart, because its port is in use.
+// The edit fails at the first restart, because its port is in use. It also gives the key a new file name.
 func (a *ansibleLab) tryFailedRestart() {
 	a.useExample()
 	leader := a.leader()
 	leadersProcess := a.m[leader].output(a.t, mainProcess)
-	a.write("rota.yaml", a.exampleConfig()+`api: {listen: "127.0.0.1:3648"}`+"\n")
+	config := strings.Replace(a.exampleConfig(), "bind.key", "new.key", 1)
+	a.write("rota.yaml", config+`api: {listen: "127.0.0.1:3648"}`+"\n")
+	a.write("group_vars/rota.yml", `rota_secrets: {new.key: "{{ lookup('file', 'bind.key') }}"}`)
 	a.fail("has new problems after the restart")
+	a.onAll("test -s /etc/rota/bind.key && grep -q bind.key /etc/rota/.ansible.json")
 	if a.m[leader].output(a.t, mainProcess) != leadersProcess {
 		a.t.Error("the role has gone on to restart the leader")
 	}
@@ -311,10 +326,14 @@ rota_secrets:
 		ams.must(t, "the name", `zone <<<'ams AAAA 2001:db8::1
 ams A 192.0.2.1' && echo 127.0.1.1 ams.example.org >>/etc/hosts`)
 		useAddress("ams.example.org")
+		ams.must(t, "a join by hand", `printf '[Service]\nLoadCredential=odd.token:/etc/rota/odd.token\n' \
+			>/etc/systemd/system/rota.service.d/join.conf && systemctl daemon-reload`)
 		a.write("group_vars/rota.yml", "rota_drain: [192.0.2.10]")
 		a.succeed()
 		a.checkAnswers("192.0.2.10", "192.0.2.11")
-		ams.must(t, "the removal", `! ls -R /etc/rota /etc/systemd/system | grep -e google -e odd -e web1`)
+		ams.must(t, "the removal", `! { ls /etc/rota /etc/systemd/system/*.wants; cat /etc/rota/.ansible.json; } |
+			grep -e google -e odd -e web1`)
+		ams.must(t, "the next start", "systemctl restart rota")
 		ams.must(t, "the remaining unit", "systemctl is-enabled rota-drain@192.0.2.10")
 
 		t.Log("an endpoint on this machine without a unit")
@@ -322,6 +341,17 @@ ams A 192.0.2.1' && echo 127.0.1.1 ams.example.org >>/etc/hosts`)
 		ams.must(t, "the warning", `timeout 120 sh -c 'until systemctl show -P StatusText rota-drain@192.0.2.10 |
 			grep "WARNING: no enabled instance of this unit drains www.lb.example.org/192.0.2.11 on"; do sleep 0.2; done'`)
 	})
+}
+
+// A preview on one machine runs the survey, the lookup of the files and their validation.
+func TestAnsibleShortPreview(t *testing.T) {
+	testhelp.Parallel(t)
+	a := newAnsibleLab(t, peers.Program(t, "ansible-playbook", "ansible-core"), "ams")
+	inventory := regexp.MustCompile(`(?m)^    (fra|sto):.*\n`).ReplaceAllString(read(t, "deploy/ansible/inventory.yml"), "")
+	a.write("inventory.yml", inventory)
+	a.write("rota.yaml", a.exampleConfig())
+	a.onAll("dpkg --install /mnt/rota.deb")
+	a.preview("added service www.example.org", "ams would be installed")
 }
 
 func TestAnsibleLint(t *testing.T) {

@@ -15,8 +15,9 @@ module: rota_files
 short_description: Validate and install rota's configuration and secrets
 description:
   - In check mode, the module validates the files together, and compares them with the installed files.
-  - Otherwise it installs the files, and removes those that it has installed earlier and that are no longer named.
-  - It does not replace a secret of a running member. It saves both versions in I(turn_folder) instead, so that the
+  - Otherwise it installs the files, and removes its earlier configuration files that are no longer named.
+  - It removes no secret, because a node may need a former secret until the role has verified the cluster.
+  - It does not replace a secret of a member. It saves both versions in I(turn_folder) instead, so that the
     role can try the new version on one node at a time.
 options:
   files: {description: The configuration files in base64 by their relative paths., type: dict, required: true}
@@ -33,8 +34,10 @@ EXAMPLES = """
 
 RETURN = """
 waiting_secrets: {description: The changed secrets that wait in turn_folder., type: list, returned: success}
+former_secrets: {description: The installed secrets that are no longer named., type: list, returned: success}
+manifest: {description: The content of .ansible.json after the former secrets are removed., type: dict, returned: success}
 former_drains: {description: The instances of rota-drain@ that are no longer named., type: list, returned: success}
-needs_restart: {description: The running member has not read its node.yaml or a secret., type: bool, returned: success}
+needs_restart: {description: The member needs a restart to read its node.yaml or a secret., type: bool, returned: success}
 restart_keys: {description: The changed keys that need a restart., type: list, returned: check mode}
 """
 
@@ -46,7 +49,8 @@ SERVICE_START = "/run/systemd/units/invocation:rota.service"
 
 # The files refer to each other and to /etc/rota, so they are valid only together and at that path. These mounts exist
 # only for this command.
-VALIDATE = f'mount --bind "$1" {CONFIG} && mount --bind "$2" {UNITS} && rota validate --as {MAIN_FILE} {MAIN_FILE}'
+MOUNT = f'mount --bind "$1" {CONFIG} && mount --bind "$2" {UNITS}'
+VALIDATE = f"{MOUNT} && rota validate --as {MAIN_FILE} {MAIN_FILE}"
 
 
 class Installation:
@@ -64,20 +68,22 @@ class Installation:
         self.last = json.loads(read(f"{CONFIG}/{MANIFEST}") or '{"files": [], "secrets": [], "drains": []}')
         wanted = {**self.files, **self.secrets}
         self.changed = [name for name, content in wanted.items() if read(f"{CONFIG}/{name}") != content]
-        self.removed = [name for name in self.last["files"] + self.last["secrets"] if name not in wanted]
+        self.former_files = [name for name in self.last["files"] if name not in wanted]
+        self.former_secrets = [name for name in self.last["secrets"] if name not in wanted]
         self.unpassed = [name for name in self.secrets if not os.path.exists(drop_in(UNITS, name))]
 
-        # A stopped node gets its secrets at once, because the old secret may be what keeps it from starting.
         self.is_running = module.params["is_member"] and module.run_command("systemctl is-active rota")[0] == 0
         replaced = [name for name in self.changed if name in self.secrets and read(f"{CONFIG}/{name}")]
-        self.waiting = replaced if self.is_running else []
+        self.waiting = replaced if module.params["is_member"] else []
 
     def result(self):
         return {
-            "changed": bool(self.changed or self.removed or self.unpassed or self.last != self.manifest),
+            "changed": bool(self.changed or self.unpassed or self.last != self.manifest),
             "waiting_secrets": self.waiting,
+            "former_secrets": self.former_secrets,
+            "manifest": self.manifest,
             "former_drains": [name for name in self.last["drains"] if name not in self.manifest["drains"]],
-            "needs_restart": self.is_running and self.has_unread_files(),
+            "needs_restart": bool(self.waiting) or (self.is_running and self.has_unread_files()),
         }
 
     def has_unread_files(self):
@@ -95,20 +101,32 @@ class Installation:
         if code != 0:
             self.module.fail_json(msg="This machine has a configuration, but belongs to no cluster.", stderr=errors)
 
-    def preview(self):
-        """Validates a copy with all changes, and returns how it differs from the installed files."""
-        config = f"{self.module.tmpdir}/rota"
-        units = f"{self.module.tmpdir}/system"
-        self.run("cp", "-a", f"{CONFIG}/.", config)
-        self.run("cp", "-a", f"{UNITS}/.", units)
+    def check_owns_includes(self):
+        """The repository may have only a stub of an included file, and the machine the only copy of the real file."""
+        owned = ["rota.yaml", "node.yaml", *self.last["files"]]
+        paths = [f"{CONFIG}/{name}" for name in self.changed if name in self.files and name not in owned]
+        foreign = [path for path in paths if os.path.exists(path)]
+        if foreign:
+            self.module.fail_json(
+                msg=f"The role has not installed {', '.join(foreign)}, and your repository has a different version. "
+                "Copy the machine's version into your repository, or move it away to let the role install yours. "
+                "To keep a different version on each machine, include the file by its absolute path."
+            )
+
+    def preview(self, folder):
+        """Validates a copy with all changes in the folder, and returns how the copy differs from the installed files."""
+        config = f"{folder}/rota"
+        units = f"{folder}/system"
+        copy_without_links(CONFIG, config)
+        copy_without_links(UNITS, units)
         self.write_files(config, self.changed)
+        for name in self.former_secrets:
+            remove(f"{config}/{name}")
         for name in self.unpassed:
             write(drop_in(units, name), f"[Service]\nLoadCredential={name}:{CONFIG}/{name}\n".encode(), 0o644)
 
-        code, _, errors = self.module.run_command(["unshare", "--mount", "sh", "-c", VALIDATE, "sh", config, units])
-        if code != 0:
-            self.module.fail_json(msg="The configuration is invalid, so it is installed nowhere.", stderr=errors)
-        if not self.changed and not self.removed:
+        self.validate(config, units)
+        if not (self.changed or self.former_files or self.former_secrets):
             return {"restart_keys": []}
 
         compare = ["rota", "config", "diff", MAIN_FILE, f"{config}/rota.yaml"]
@@ -117,6 +135,16 @@ class Installation:
             return {"restart_keys": [], "diff": {"prepared": f"The installed files cannot be compared:\n{errors}"}}
         restart_keys = json.loads(self.run(*compare, "-o", "json")).get("restart", [])
         return {"restart_keys": restart_keys, "diff": {"prepared": text}}
+
+    def validate(self, config, units):
+        steps = [
+            (MOUNT, "The role cannot validate the files, because root may not use `unshare --mount` and `mount --bind` here."),
+            (VALIDATE, "The configuration is invalid, so it is installed nowhere."),
+        ]
+        for script, failure in steps:
+            code, _, errors = self.module.run_command(["unshare", "--mount", "sh", "-c", script, "sh", config, units])
+            if code != 0:
+                self.module.fail_json(msg=failure, stderr=errors)
 
     def install(self):
         self.save_waiting_secrets()
@@ -128,13 +156,10 @@ class Installation:
         for name in self.unpassed:
             self.run("rota", "secret", "add", name)
 
-        former_secrets = [name for name in self.removed if name in self.last["secrets"]]
-        for name in former_secrets:
-            remove(drop_in(UNITS, name))
-        if former_secrets:
-            self.run("systemctl", "daemon-reload")
-        if self.last != self.manifest:
-            write(f"{CONFIG}/{MANIFEST}", json.dumps(self.manifest).encode(), 0o644)
+        # The former secrets stay in the list, so that a later run removes them if this run fails.
+        manifest = {**self.manifest, "secrets": self.manifest["secrets"] + self.former_secrets}
+        if self.last != manifest:
+            write(f"{CONFIG}/{MANIFEST}", json.dumps(manifest).encode(), 0o644)
 
     def save_waiting_secrets(self):
         folder = self.module.params["turn_folder"]
@@ -151,7 +176,7 @@ class Installation:
                 write(f"{root}/{name}", self.secrets[name], 0o600)
             else:
                 write(f"{root}/{name}", self.files[name], 0o644)
-        for name in self.removed:
+        for name in self.former_files:
             remove(f"{root}/{name}")
 
     def run(self, *command):
@@ -164,6 +189,24 @@ def decoded(files):
 
 def drop_in(units, secret):
     return f"{units}/rota.service.d/secret-{secret}.conf"
+
+
+def copy_without_links(source, target):
+    """Copies what symbolic links lead to, so that no change of the copy reaches the original.
+
+    Unlike `cp -aL`, it skips dangling links and masked units.
+    """
+    if os.path.isdir(source):
+        os.mkdir(target)
+        for name in os.listdir(source):
+            copy_without_links(f"{source}/{name}", f"{target}/{name}")
+    elif os.path.isfile(source):
+        shutil.copyfile(source, target)
+    else:
+        return
+    original = os.stat(source)
+    os.chown(target, original.st_uid, original.st_gid)
+    shutil.copystat(source, target)
 
 
 def read(path):
@@ -211,7 +254,10 @@ def main():
     if module.check_mode:
         if not module.params["is_member"]:
             installation.check_can_join()
-        result.update(installation.preview())
+        installation.check_owns_includes()
+        # The copy has secrets. Ansible does not always delete what root has written to module.tmpdir.
+        with tempfile.TemporaryDirectory(dir="/run", prefix="rota-trial-") as folder:
+            result.update(installation.preview(folder))
     else:
         installation.install()
     module.exit_json(**result)

@@ -55,7 +55,9 @@
       ansible.builtin.fail:
         msg: >-
           The role restarts no node while a node does not answer. Repair or remove that node, and run the playbook again:
-          {{ rota_report.problems | join('; ') }}
+          {{ rota_report.problems | join('; ') }}.
+          If a changed secret cannot wait, do this on one node at a time, although the cluster may lack its majority
+          during each restart: {{ rota_manual_step }}.
       when: not rota_all_answer | bool
 
 - name: Restart one node at a time
@@ -79,7 +81,7 @@
 - name: Verify the result
   run_once: true
   vars:
-    rota_excused_nodes: "{{ groups[rota_group] | difference(ansible_play_batch) }}" # they lack the edit
+    rota_excused_nodes: "{{ rota_unseen }}" # they lack the edit
     rota_excused_kinds: []
   block:
     - name: Verify the cluster
@@ -102,3 +104,18 @@
       ansible.builtin.debug:
         msg: "{{ rota_report.problems | map('regex_replace', '^', 'WARNING: ') | list }}"
       when: rota_report.problems | length > 0
+
+# The drop-in of a secret stays. Without its empty default, a LoadCredential line in another drop-in, such as join.conf,
+# would keep rota from starting.
+- name: Remove the secrets that are no longer named
+  ansible.builtin.file:
+    path: /etc/rota/{{ item }}
+    state: absent
+  loop: "{{ rota_changes.former_secrets }}"
+
+- name: Forget the removed secrets
+  ansible.builtin.copy:
+    content: "{{ rota_changes.manifest | to_json }}"
+    dest: /etc/rota/.ansible.json
+    mode: "0644"
+  when: rota_changes.former_secrets | length > 0

@@ -5,6 +5,15 @@
     name: rota
     enabled: true
     state: "{{ 'started' if rota_has_data else omit }}"
+  register: rota_start
+  ignore_errors: true
+
+- name: Stop if the service has not started
+  ansible.builtin.fail:
+    msg: >-
+      {{ rota_start.msg | trim }}
+      If the node cannot start with a previous secret, {{ rota_manual_step }}. Then run the playbook again.
+  when: rota_start is failed
 
 - name: Create the cluster
   # The join file contains secrets, and is not needed. Its token is revoked below.

@@ -5,7 +5,8 @@
     msg: "{{ inventory_hostname }} would {{ rota_action }}"
   vars:
     rota_action: >-
-      {{ 'be installed' if not rota_has_data or rota_installed.stdout == 'missing'
+      {{ 'be installed. Its files were not validated, because that needs the package' if rota_installed.stdout == 'missing'
+         else 'be installed' if not rota_has_data
          else 'be upgraded' if rota_is_outdated
          else 'be restarted' if rota_changes.needs_restart or rota_changes.restart_keys or rota_edit_waits
          else 'not be restarted' }}

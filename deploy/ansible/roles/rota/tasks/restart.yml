@@ -5,10 +5,11 @@
   vars:
     rota_waiting_secrets: "{{ hostvars[rota_host].rota_changes.waiting_secrets }}"
     # The nodes differ until all have restarted. The verification at the end of the run covers these problems.
-    rota_excused_nodes: "{{ rota_to_restart[rota_turn + 1 :] + groups[rota_group] | difference(ansible_play_batch) }}"
+    rota_later_nodes: "{{ rota_to_restart[rota_turn + 1 :] }}"
+    rota_excused_nodes: "{{ rota_later_nodes + rota_unseen }}"
     rota_excused_kinds: [config_differs, source_differs, zone_differs, zones_refused, publisher_differs, publisher_missing]
-    rota_is_back: >-
-      {{ rota_all_answer and rota_report.members | selectattr('behind') | list == [] and rota_new_problems == [] }}
+    rota_nodes_behind: "{{ rota_report.members | default([]) | selectattr('behind') | list }}"
+    rota_is_back: "{{ rota_all_answer and not rota_nodes_behind and not rota_new_problems }}"
     rota_errors: "{{ [rota_upgrade, rota_restart] | select('failed') | map(attribute='msg') | list }}"
   block:
     - name: Make another node the leader in place of {{ rota_host }}
@@ -27,7 +28,9 @@
         # A leader reports an outage of a DNS provider as failing zones, but a follower reports it as its own problem.
         - name: Remember the problems that the transfer has given to {{ rota_host }}
           ansible.builtin.set_fact:
-            rota_known: "{{ rota_known + rota_findings | selectattr('node', 'eq', rota_host) | map(attribute='id') | list }}"
+            rota_known: "{{ rota_known + rota_own_ids }}"
+          vars:
+            rota_own_ids: "{{ rota_findings | selectattr('node', 'eq', rota_host) | map(attribute='id') | list }}"
 
     - name: Install the changed secrets on {{ rota_host }}
       ansible.builtin.copy:
@@ -87,12 +90,20 @@
           ansible.builtin.fail:
             msg: >-
               The cluster has new problems after the restart of {{ rota_host }}. {{ rota_advice }}:
-              {{ (rota_errors + rota_new_problems or rota_report.problems or ['a node lacks events']) | join('; ') }}
+              {{ rota_reasons | join('; ') }}
           vars:
+            rota_failures: "{{ rota_errors + rota_new_problems }}"
+            rota_reasons: "{{ rota_failures or rota_report.problems or ['a node lacks events'] }}"
+            rota_restored: "{{ rota_waiting_secrets | join(', ') }}"
             rota_advice: >-
-              {{ 'That node has the previous ' ~ rota_waiting_secrets | join(', ') ~ ' again. Correct rota_secrets, and run the playbook again'
-                 if rota_waiting_secrets else
-                 'Remove their cause before you run the playbook again, because the next run restarts the remaining nodes despite them' }}
+              {% if rota_rollback is failed -%}
+              The role has restored {{ rota_restored }}, but rota has not started again, so THAT NODE IS DOWN
+              ({{ rota_rollback.msg | trim }}). Repair that node first. The problems before the rollback were
+              {%- elif rota_waiting_secrets -%}
+              That node has the previous {{ rota_restored }} again. Correct rota_secrets, and run the playbook again
+              {%- else -%}
+              Remove their cause before you run the playbook again, because the next run restarts the remaining nodes despite them
+              {%- endif %}
 
     - name: Delete the copies of the secrets on {{ rota_host }}
       ansible.builtin.file:

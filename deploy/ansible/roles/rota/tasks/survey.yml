@@ -63,8 +63,6 @@
       This run has not seen {{ rota_unseen | join(', ') }}, where a cluster's data may be, so it creates no cluster.
       Run the playbook for all hosts of the group {{ rota_group }} at once.
     quiet: true
-  vars:
-    rota_unseen: "{{ groups[rota_group] | difference(ansible_play_batch) }}"
   run_once: true
 
 - name: Check that the configuration includes node.yaml
