@@ -285,6 +285,11 @@ func (a *ansibleLab) tryFailedRestart() {
 	}
 }
 
+// inventoryOfAms returns the example's inventory without its other hosts.
+func inventoryOfAms(t *testing.T) string {
+	return regexp.MustCompile(`(?m)^    (fra|sto):.*\n`).ReplaceAllString(read(t, "deploy/ansible/inventory.yml"), "")
+}
+
 // One machine is enough for the forms of addresses and secrets, and for the units of rota-drain@.
 func TestAnsibleOnOneMachine(t *testing.T) {
 	testhelp.Full(t)
@@ -292,7 +297,7 @@ func TestAnsibleOnOneMachine(t *testing.T) {
 	withEachAnsible(t, func(t *testing.T, program string) {
 		a := newAnsibleLab(t, program, "ams")
 		ams := a.m["ams"]
-		inventory := regexp.MustCompile(`(?m)^    (fra|sto):.*\n`).ReplaceAllString(read(t, "deploy/ansible/inventory.yml"), "")
+		inventory := inventoryOfAms(t)
 		useAddress := func(address string) {
 			a.write("inventory.yml", strings.Replace(inventory, "192.0.2.1", fmt.Sprintf("%q", address), 1))
 			a.write("ssh", strings.Replace(enterMachine, "pid-$address", "pid-192.0.2.1", 1))
@@ -345,10 +350,10 @@ ams A 192.0.2.1' && echo 127.0.1.1 ams.example.org >>/etc/hosts`)
 
 // A preview on one machine runs the survey, the lookup of the files and their validation.
 func TestAnsibleShortPreview(t *testing.T) {
+	testhelp.Long(t)
 	testhelp.Parallel(t)
 	a := newAnsibleLab(t, peers.Program(t, "ansible-playbook", "ansible-core"), "ams")
-	inventory := regexp.MustCompile(`(?m)^    (fra|sto):.*\n`).ReplaceAllString(read(t, "deploy/ansible/inventory.yml"), "")
-	a.write("inventory.yml", inventory)
+	a.write("inventory.yml", inventoryOfAms(t))
 	a.write("rota.yaml", a.exampleConfig())
 	a.onAll("dpkg --install /mnt/rota.deb")
 	a.preview("added service www.example.org", "ams would be installed")

@@ -95,15 +95,13 @@
             rota_failures: "{{ rota_errors + rota_new_problems }}"
             rota_reasons: "{{ rota_failures or rota_report.problems or ['a node lacks events'] }}"
             rota_restored: "{{ rota_waiting_secrets | join(', ') }}"
-            rota_advice: >-
-              {% if rota_rollback is failed -%}
-              The role has restored {{ rota_restored }}, but rota has not started again, so THAT NODE IS DOWN
-              ({{ rota_rollback.msg | trim }}). Repair that node first. The problems before the rollback were
-              {%- elif rota_waiting_secrets -%}
-              That node has the previous {{ rota_restored }} again. Correct rota_secrets, and run the playbook again
-              {%- else -%}
+            rota_if_down: >-
+              The role has restored {{ rota_restored }}, but rota has not started again ({{ rota_rollback.msg | default('') | trim }}).
+              That node is down, so repair it first. The problems before the rollback were
+            rota_if_restored: That node has the previous {{ rota_restored }} again. Correct rota_secrets, and run the playbook again
+            rota_otherwise: >-
               Remove their cause before you run the playbook again, because the next run restarts the remaining nodes despite them
-              {%- endif %}
+            rota_advice: "{{ rota_if_down if rota_rollback is failed else (rota_if_restored if rota_restored else rota_otherwise) }}"
 
     - name: Delete the copies of the secrets on {{ rota_host }}
       ansible.builtin.file:
