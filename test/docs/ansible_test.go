@@ -211,8 +211,8 @@ func (a *ansibleLab) tryRefusingZone() {
 	follower := a.hosts[slices.IndexFunc(a.hosts, func(name string) bool { return name != a.leader() })]
 	a.m[follower].must(a.t, "the stopped node", "systemctl stop rota")
 	a.write("rota.yaml", config+"log: {level: warn}\n")
-	if out := a.succeed(); len(hostsChangedBy(out, "Restart rota on")) != len(a.hosts) {
-		a.t.Errorf("not all nodes were restarted:\n%s", out)
+	if out := a.succeed(); len(hostsChangedBy(out, "Restart rota on")) != len(a.hosts)-1 {
+		a.t.Errorf("not all running nodes were restarted:\n%s", out)
 	}
 
 	a.t.Log("the old problem does not hide a wrong key")
