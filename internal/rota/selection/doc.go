@@ -17,5 +17,5 @@
 //   - A node without a leader: withoutleader.go
 //   - Places, aliases and shifts: place*.go, alias.go, shift.go
 //   - Records for the name server and the publishers: records*.go, sticky.go
-//   - In memory and in snapshots: packed.go, stored_selection.go, restored.go
+//   - In memory and in snapshots: packed.go, stored_selection.go, stored_rules.go, restored.go
 package selection

@@ -21,6 +21,9 @@ func (f *family) awaitFirstVerdicts() bool {
 		// Publishers write nothing during a warm-up, so the barred addresses would stay in the DNS that they update.
 		return false
 	}
+	if f.endedWarmUpEarly() {
+		return false
+	}
 	hasVerdict := f.count.anyUpOrDown() || f.count.draining > 0
 	if !hasVerdict {
 		return true
